@@ -1,4 +1,4 @@
-//! Test networks: their start, their throughput beside a plain veth, and the accuracy of faults.
+//! Test networks: their start, their throughput beside a plain veth, how their costs grow, and the accuracy of faults.
 //!
 //! `cargo bench --bench network`. The floor needs `unshare` and `ip`. Each measurement has a node as its origin, since a
 //! program has one network.
@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use peer::prelude::*;
 use peer::{Net, UNLIMITED};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::bench::table::Table;
 use support::{command, descendants, run};
 
@@ -73,6 +74,59 @@ async fn main() -> peer::Result {
     link().delay(Duration::from_secs(3600)).await?;
     client.call(send, (server.ip(), 1_000_000)).timeout(UNLIMITED).await?;
     table.figure("peak of the switch in a flood", peak_of_switch(), "MiB", None);
+    net.heal().await?;
+
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
+    growth_with_descriptors(&mut table, server.ip())?;
+    growth_in_a_child(&mut table, server.ip());
+    growth_with_hosts(&mut table, &net, server.ip()).await
+}
+
+/// Measures the first use of a socket, which moves it into the network.
+fn growth_with_descriptors(table: &mut Table, to: IpAddr) -> peer::Result {
+    let connect = || {
+        let begun = Instant::now();
+        TcpStream::connect((to, SINK)).unwrap();
+        begun.elapsed().as_secs_f64()
+    };
+    let mut measure = |beside: &str, floors: [Option<f64>; 2]| {
+        let (udp, tcp): (Vec<_>, Vec<_>) = (0..100).map(|_| (round_trips(to, 1)[0], connect())).unzip();
+        let udp = table.median(format!("first datagram{beside}"), &udp, 1e6, "us", floors[0]);
+        [udp, table.median(format!("connect{beside}"), &tcp, 1e6, "us", floors[1])].map(Some)
+    };
+    let floors = measure("", [None; 2]);
+    for count in [900, 10_000] {
+        let _files = (0..count).map(|_| std::fs::File::open("/dev/null")).collect::<std::io::Result<Vec<_>>>()?;
+        measure(&format!(", {count} files"), floors);
+    }
+    let _sockets = (0..10_000).map(|_| UdpSocket::bind("127.0.0.1:0")).collect::<std::io::Result<Vec<_>>>()?;
+    measure(", 10000 UDP sockets", floors);
+    Ok(())
+}
+
+/// Measures the first datagrams of a shell that has many files open.
+fn growth_in_a_child(table: &mut Table, to: IpAddr) {
+    let mut floor = None;
+    for count in [0, 900, 10_000] {
+        let script = format!(
+            "for _ in $(seq {count}); do exec {{file}}</dev/null; done
+             for _ in $(seq 100); do echo $EPOCHREALTIME; echo >/dev/udp/{to}/{SINK}; done"
+        );
+        let output = run(command("bash").env("LC_ALL", "C").args(["-ec", &script])).passed().stdout;
+        let moments: Vec<f64> = output.lines().map(|line| line.parse().unwrap()).collect();
+        let times: Vec<_> = moments.windows(2).map(|pair| pair[1] - pair[0]).collect();
+        let median = table.median(format!("first datagram of a child, {count} files"), &times, 1e6, "us", floor);
+        floor.get_or_insert(median);
+    }
+}
+
+async fn growth_with_hosts(table: &mut Table, net: &Net, to: IpAddr) -> peer::Result {
+    let floor = table.median("round trip from the test, 2 hosts", &round_trips(to, 2000), 1e6, "us", None);
+    // The start of a peer creates the hosts of all reserved addresses.
+    (3..250).try_for_each(|_| net.reserve().map(drop))?;
+    ct_peer!().await?;
+    table.median("round trip from the test, 250 hosts", &round_trips(to, 2000), 1e6, "us", Some(floor));
     Ok(())
 }
 
