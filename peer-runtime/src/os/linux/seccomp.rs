@@ -23,7 +23,6 @@ const RECEIVE: Opcode = opcode::read_write::<libc::seccomp_notif>(b'!', 0);
 const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
-const SET_FLAGS: Opcode = opcode::write::<u64>(b'!', 4);
 
 /// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of two arguments.
 #[derive(Clone, Copy, Debug)]
@@ -166,14 +165,6 @@ pub(crate) enum Answer {
 pub(crate) struct Listener(OwnedFd);
 
 impl Listener {
-    /// Makes a suspended thread hand its CPU to the listener's thread. This shortens the time in which a signal can cancel
-    /// the system call. Has no effect before Linux 6.6.
-    pub(crate) fn wake_on_same_cpu(&self) {
-        const SYNC_WAKE_UP: usize = 1;
-        // SAFETY: `SET_FLAGS` takes the flags by value.
-        unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
-    }
-
     /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
     /// Only one thread may use this method.
     pub(crate) fn next(&self) -> io::Result<Option<Notification>> {

@@ -69,7 +69,6 @@ pub(super) fn exempt(fd: RawFd) -> Option<usize> {
 
 fn serve(listener: &Listener) {
     block_signals();
-    listener.wake_on_same_cpu();
     let (mut memories, mut moves) = (Memories::default(), Moves::default());
     while let Ok(Some(call)) = listener.next() {
         let answer = match call.call {
