@@ -286,3 +286,22 @@ async fn synchronous_writes_keep_their_order(nodes: Nodes) -> peer::Result {
     };
     Exploration::new(&nodes[0]).run(workload, check).await.map(drop)
 }
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn skips_a_state() -> peer::Result {
+    let checks = Cell::new(0);
+    let check = async |state: CrashState<()>| {
+        if checks.replace(checks.get() + 1) != 1 {
+            // A check may judge an exit status itself.
+            assert_eq!(state.start_with(StartOptions::new().program("false")).await?.gone().await, Reason::Exited(1));
+        }
+        Ok(())
+    };
+    explore_script("sync . .", check).await.map(drop)
+}
+
+#[peer_test]
+async fn a_pass_with_skipped_states_says_so() {
+    run(&mut driven!("skips_a_state")).passed().says(&["skipped crash states: 1, syncs without any check: 1"]);
+}

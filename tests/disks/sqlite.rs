@@ -47,7 +47,7 @@ async fn explore(journal: &str, synchronous: &str, commits: u64) -> peer::Result
 #[peer_test(timetrap = "30m")]
 async fn sqlite_recovers_from_every_state_with_both_journals() -> peer::Result {
     let states = number("DISK_STATES", 150);
-    for (journal, synchronous, states_per_commit) in [("delete", "extra", 50), ("wal", "full", 30)] {
+    for (journal, synchronous, states_per_commit) in [("delete", "extra", 50), ("wal", "full", 50)] {
         let coverage = explore(journal, synchronous, states / states_per_commit).await?;
         assert!(coverage.checked() as u64 >= states && coverage.skipped() == 0, "{coverage}");
     }

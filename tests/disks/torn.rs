@@ -36,7 +36,7 @@ async fn names_lengths_and_pages_vary_separately() -> peer::Result {
         let (left, loss) = torn(script, seed).await?;
         assert_eq!(loss.seed(), Some(seed));
         let told = match left.strip_suffix(" safe=1").unwrap() {
-            "config=old" => r#"lost the creation of "config""#,
+            "config=old" => r#"lost the replacement of "config" by a new file"#,
             "config=new" => r#""config" kept page 0; kept its growth from 0 to 3 bytes"#,
             "config=" => r#""config" lost page 0; lost its growth from 0 to 3 bytes"#,
             "config=\0\0\0" => r#""config" lost page 0; kept its growth"#,

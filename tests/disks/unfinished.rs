@@ -1,5 +1,7 @@
 //! A sync saves only what was written before it began, and only if it completes.
 
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use peer::prelude::*;
@@ -86,7 +88,7 @@ async fn after_dropped_pages(script: &str) -> peer::Result<(String, String)> {
     shell.restart().await?;
     run(&shell, &format!("{page}; [ $(head -c 1 a) = x ]; {script}; sync a")).await;
     let loss = shell.power_off().await?.to_string();
-    Ok((std::fs::read_to_string(shell.priv_dir()?.join("a"))?.replace('\0', ""), loss))
+    Ok((fs::read_to_string(shell.priv_dir()?.join("a"))?.replace('\0', ""), loss))
 }
 
 #[peer_test]
@@ -99,5 +101,29 @@ async fn a_later_sync_saves_a_dropped_page_only_if_it_was_written_again() -> pee
     let sees_the_cache = attempt(&after("true").await, &format!("{} cachestat", crate::calls::script())).await.is_ok();
     let expected = if sees_the_cache { "oxo" } else { "ooo" };
     assert_eq!(after_dropped_pages("page 1 x").await?.0, expected);
+    Ok(())
+}
+
+/// Overwrites the last byte of a large file as soon as another thread has entered its sync.
+#[remote]
+fn write_into_a_sync() -> peer::Result {
+    let file = File::create("a")?;
+    file.write_all_at(&vec![1; 32 << 20], 0)?;
+    let (call, syncing) = (fs::canonicalize("/proc/thread-self/syscall")?, file.try_clone()?);
+    std::thread::spawn(move || {
+        while !fs::read_to_string(&call).unwrap().starts_with(&format!("{} ", libc::SYS_fsync)) {}
+        file.write_all_at(&[2], (32 << 20) - 1).unwrap();
+        println!("written");
+    });
+    Ok(syncing.sync_all()?)
+}
+
+#[peer_test(nodes = 1, disks, fillable)]
+async fn with_fillable_a_write_just_after_the_start_of_a_sync_is_not_saved(nodes: Nodes) -> peer::Result {
+    nodes[0].disk().hold_syncs().await?;
+    nodes[0].cast(write_into_a_sync, ());
+    nodes[0].wait_for_line("written").timeout(support::DEADLINE).await?;
+    nodes[0].disk().step().await?;
+    assert_eq!(nodes[0].power_off().await?.bytes(), 1);
     Ok(())
 }

@@ -40,6 +40,8 @@ pub(crate) enum Doubt {
     NoTear(String),
     /// The workload of an exploration recorded no acknowledgement.
     NothingAcknowledged,
+    /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
+    StatesSkipped { states: usize, whole_syncs: usize },
     /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
     NothingSynced,
     /// A power loss did not affect a file that the node syncs, because the file is outside the node's directory.
@@ -106,6 +108,9 @@ impl fmt::Display for Doubt {
             }
             Self::NoTear(node) => {
                 write!(f, "nothing was torn on the disk of `{node}`, because no torn power loss met an unsynced change")
+            }
+            Self::StatesSkipped { states, whole_syncs } => {
+                write!(f, "the exploration is incomplete; skipped crash states: {states}, syncs without any check: {whole_syncs}")
             }
             Self::NothingAcknowledged => f.write_str(
                 "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",

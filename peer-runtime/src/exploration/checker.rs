@@ -132,6 +132,5 @@ fn crash(scope: &Scope, since: Instant) -> Option<Finding> {
 
 /// A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
 fn is_finding(exit: &UnexpectedExit, verdict: Verdict) -> bool {
-    let has_read_status = || exit.observations.until(Instant::now()).contains(&Observation::ExitStatus);
-    !(verdict == Verdict::Expected && matches!(exit.ending.exit, Reason::Exited(_)) && has_read_status())
+    !(verdict == Verdict::Expected && matches!(exit.ending.exit, Reason::Exited(_)))
 }

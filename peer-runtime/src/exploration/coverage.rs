@@ -27,8 +27,8 @@ pub struct Coverage {
     pub(super) checked: usize,
     /// Those of them that the check did not look at.
     pub(super) unused: usize,
-    /// Whether the check has looked at a state of a sync, and not only at the end of the workload.
-    pub(super) has_sync: bool,
+    /// The syncs of which the check has looked at a state.
+    pub(super) reached: usize,
     pub(super) took: Duration,
     /// `None` for a replay.
     pub(super) seed: Option<u64>,

@@ -1,5 +1,6 @@
 //! Checks the crash states of a recording in parallel, and turns the first failure into a report.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
@@ -12,6 +13,7 @@ use super::finding::{Finding, describe, error, io_error, unused_state};
 use super::plan::Plan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
+use crate::diag::caveat::Doubt;
 use crate::disk::crash::{DiskState, Loss, Recording};
 use crate::origin::Adopter;
 use crate::resources;
@@ -61,10 +63,17 @@ impl Search<'_> {
         };
         match self.find(&plan, &mut coverage).await? {
             Some(bad) => Err(self.explain(bad, &coverage).await?),
-            None if !coverage.has_sync => {
+            None if coverage.reached == 0 => {
                 Err(error(ErrorKind::Returned, format!("no crash state of any sync was checked: {coverage}")))
             }
-            None => Ok(coverage),
+            None => {
+                if coverage.skipped() > 0 {
+                    let doubt =
+                        Doubt::StatesSkipped { states: coverage.skipped(), whole_syncs: syncs - coverage.reached };
+                    self.checker.test.caveats().raise(doubt);
+                }
+                Ok(coverage)
+            }
         }
     }
 
@@ -73,6 +82,8 @@ impl Search<'_> {
         let (began, deadline) = (timeouts::now(), Deadline::of_user(self.settings.budget));
         let (mut states, mut running, mut failed) =
             (plan.states.iter().enumerate(), Vec::<Running<'_, _>>::new(), Vec::new());
+        self.checker.test.progress().update(coverage.progress());
+        let mut reached = HashSet::new();
         loop {
             // The first check runs alone. It shows whether the check works at all, and whether checks can overlap.
             let width =
@@ -88,7 +99,10 @@ impl Search<'_> {
                 Checked::Failed(finding) => failed.push((index, Bad { point, losses, finding })),
                 Checked::Unused if index == 0 => return Err(unused_state()),
                 Checked::Unused => coverage.unused += 1,
-                Checked::Passed => coverage.has_sync |= self.recording.points[point].sync.is_some(),
+                Checked::Passed => {
+                    reached.extend(self.recording.points[point].sync.as_ref().map(|sync| sync.number));
+                    coverage.reached = reached.len();
+                }
             }
             (coverage.checked, coverage.took) = (coverage.checked + 1, timeouts::now() - began);
             self.checker.test.progress().update(coverage.progress());
@@ -124,9 +138,14 @@ impl Search<'_> {
             Err(error) => remarks.push(error.to_string()),
             _ => remarks.push(
                 "the same state passed when it was checked again, so the failure depends on timing; if the checks share \
-                 a port or a file, set `parallel(1)`"
+                 a port or a file, or block their thread, set `parallel(1)`"
                     .to_owned(),
             ),
+        }
+        if coverage.checked == 1 {
+            let hint = "the check must use `state.start()` or `state.directory()`; the workload's node and its directory \
+                are not available to it";
+            remarks.push(hint.to_owned());
         }
         remarks.extend((!is_shrunk).then(|| "shrinking ran out of time, so fewer losses may also fail".to_owned()));
         remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));

@@ -40,8 +40,9 @@ impl Progress {
         *current = Some((text, current.as_ref().map_or(now + INTERVAL, |(_, due)| *due)));
     }
 
-    pub(crate) fn finish(&self) {
-        *self.current.lock() = None;
+    /// Removes the text, and returns it.
+    pub(crate) fn finish(&self) -> Option<String> {
+        Some(self.current.lock().take()?.0)
     }
 
     /// Prints a line at once, even if the output of the test is captured.

@@ -1,5 +1,6 @@
 //! Says which unsynced changes a crash state has kept and lost.
 
+use std::collections::HashSet;
 use std::fmt;
 use std::path::PathBuf;
 
@@ -9,11 +10,13 @@ use crate::disk::words::{RANGE_SYNC, pages};
 /// The maximum number of files, and of name changes, that the text lists.
 const LISTED: usize = 20;
 
+type NameChange = (Option<PathBuf>, Option<PathBuf>);
+
 /// `Display` writes an indented line for each change, and begins each line with a line break.
 #[derive(Clone, Debug)]
 pub(crate) struct Account {
-    /// The old and the new path of each unsynced name change.
-    names: Vec<(Option<PathBuf>, Option<PathBuf>)>,
+    /// The old and the new path of each unsynced name change. They are equal if a new file has replaced another.
+    names: Vec<NameChange>,
     loses_names: bool,
     /// The files with a loss come first.
     files: Vec<FileAccount>,
@@ -38,7 +41,7 @@ impl Account {
         let mut files: Vec<_> =
             (0..snapshot.files.len()).filter_map(|at| FileAccount::new(snapshot, at, losses)).collect();
         files.sort_by_key(|file| !file.has_loss());
-        let names = snapshot.files.iter().flat_map(name_changes).collect();
+        let names = join_replacements(snapshot.files.iter().flat_map(name_changes).collect());
         Self { names, loses_names: losses.contains(&Loss::Names), files }
     }
 
@@ -48,12 +51,20 @@ impl Account {
     }
 }
 
-fn name_changes(
-    Versions { synced, written, .. }: &Versions,
-) -> impl Iterator<Item = (Option<PathBuf>, Option<PathBuf>)> {
+fn name_changes(Versions { synced, written, .. }: &Versions) -> impl Iterator<Item = NameChange> {
     let mut old = synced.paths.iter().filter(|path| written.paths.binary_search(path).is_err()).cloned();
     let mut new = written.paths.iter().filter(|path| synced.paths.binary_search(path).is_err()).cloned();
     std::iter::repeat_with(move || (old.next(), new.next())).take_while(|change| *change != (None, None))
+}
+
+/// Turns the removal and the creation of the same path into one change.
+fn join_replacements(mut changes: Vec<NameChange>) -> Vec<NameChange> {
+    let all: HashSet<_> = changes.iter().cloned().collect();
+    changes.retain(|(old, new)| new.is_some() || !all.contains(&(None, old.clone())));
+    for (old, new) in changes.iter_mut().filter(|(old, new)| old.is_none() && all.contains(&(new.clone(), None))) {
+        old.clone_from(new);
+    }
+    changes
 }
 
 impl FileAccount {
@@ -97,6 +108,9 @@ impl fmt::Display for Account {
         let fate = if self.loses_names { "lost" } else { "kept" };
         for change in self.names.iter().take(LISTED) {
             match change {
+                (Some(old), Some(new)) if old == new => {
+                    write!(f, "\n  {fate} the replacement of {old:?} by a new file")?
+                }
                 (Some(old), Some(new)) => write!(f, "\n  {fate} the rename of {old:?} to {new:?}")?,
                 (Some(old), None) => write!(f, "\n  {fate} the removal of {old:?}")?,
                 (None, Some(new)) => write!(f, "\n  {fate} the creation of {new:?}")?,

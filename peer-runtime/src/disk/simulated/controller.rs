@@ -202,7 +202,11 @@ impl Controller {
     fn begin_sync(&mut self, call: &Call, effects: Vec<Effect>, path: PathBuf) {
         let (mut syncs, others): (Vec<_>, _) = effects.into_iter().partition(Effect::is_sync);
         syncs.retain(|_| self.problem.is_none());
-        let begun = self.image.begin(|image| syncs.iter().try_for_each(|effect| sync(image, effect)));
+        let begun = self.image.begin(|image| {
+            syncs.iter().try_for_each(|effect| sync(image, effect))?;
+            call.length.into_iter().for_each(|(file, length)| image.omit_appended(file, length));
+            Ok(())
+        });
         let ticket = begun.map_err(|error| self.fail(error)).unwrap_or_default();
         self.pending.push(call, ticket, others, path);
     }

@@ -23,7 +23,7 @@ use crate::disk::crash::Recording;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::Intercept;
-use crate::os::disk::is_plain_write;
+use crate::os::disk::{is_plain_write, synced_length};
 use crate::os::interception::ListenerInbox;
 use crate::os::seccomp::{Answer, Listener};
 use crate::process::client::{SpawnRequest, Spawned};
@@ -70,14 +70,26 @@ impl Device {
     fn listen(&self, listener: &Arc<Listener>) {
         loop {
             let call = match listener.next() {
-                Ok(Some(notification)) => Call { listener: Arc::clone(listener), notification },
+                Ok(Some(notification)) => {
+                    Call { listener: Arc::clone(listener), length: synced_length(&notification), notification }
+                }
                 Ok(None) => return,
                 Err(error) => return self.tell(|disk| disk.fail(error)),
             };
-            if is_plain_write(&call.notification) && !self.switches.is_full.load(Ordering::Acquire) {
-                call.answer(Answer::Continue);
-            } else {
+            let Switches { backlog, is_full, .. } = &*self.switches;
+            if !is_plain_write(&call.notification) {
+                backlog.fetch_add(1, Ordering::AcqRel);
+                self.tell(move |disk| {
+                    disk.receive(&call);
+                    disk.faults.switches.backlog.fetch_sub(1, Ordering::AcqRel);
+                });
+            } else if is_full.load(Ordering::Acquire) {
                 self.tell(move |disk| disk.receive(&call));
+            } else if backlog.load(Ordering::Acquire) > 0 {
+                // The write must wait until an earlier sync has read its file.
+                self.tell(move |_| _ = call.answer(Answer::Continue));
+            } else {
+                call.answer(Answer::Continue);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::display;
@@ -30,6 +30,8 @@ pub(super) enum Remark {
 #[derive(Default)]
 pub(super) struct Switches {
     pub(super) is_full: AtomicBool,
+    /// The number of received calls, other than writes, that the controller thread has not yet examined.
+    pub(super) backlog: AtomicUsize,
     /// True from a power cut until the next start. All syncs block while this is set, so a child process that briefly
     /// outlives the peer cannot make data durable.
     pub(super) is_off: AtomicBool,

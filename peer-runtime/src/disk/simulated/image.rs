@@ -115,6 +115,17 @@ impl Image {
         self.release_deleted()
     }
 
+    /// Removes from the sync in progress what was appended to a file after the file had this length.
+    pub(super) fn omit_appended(&mut self, id: InodeId, length: u64) {
+        let Some((file, before)) = self.undo.contents.iter().find(|(file, _)| file.id == id) else { return };
+        // The test may have synced the file meanwhile.
+        let length = length.max(before.as_ref().map_or(0, |before| before.content.length()));
+        if let Some(mut synced) = self.contents.last_sync(id).filter(|it| it.content.length() > length).cloned() {
+            synced.content.set_length(length);
+            self.contents.set(file, Some(synced));
+        }
+    }
+
     pub(super) fn sync_mapped(&mut self, number: u64) -> io::Result<()> {
         let Some(file) = self.names.find(number)? else {
             self.outside.mapped.insert(number, timestamp_barrier());

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::journal::Ticket;
-use crate::os::disk::Effect;
+use crate::os::disk::{Effect, InodeId};
 use crate::os::seccomp::{Answer, Listener, Notification};
 
 /// A suspended system call.
@@ -14,6 +14,8 @@ use crate::os::seccomp::{Answer, Listener, Notification};
 pub(super) struct Call {
     pub(super) listener: Arc<Listener>,
     pub(super) notification: Notification,
+    /// The file that the call syncs, and its length when the call was received.
+    pub(super) length: Option<(InodeId, u64)>,
 }
 
 impl Call {

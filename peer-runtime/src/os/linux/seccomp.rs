@@ -37,10 +37,6 @@ impl Rule {
         Self { call, conditions: [None; 2] }
     }
 
-    pub(crate) const fn with_value(call: c_long, argument: usize, value: u32) -> Self {
-        Self { call, condition: Some((argument, BPF_JEQ, value)) }
-    }
-
     pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
         Self { call, conditions: [Some((argument, BPF_JSET, mask)), None] }
     }

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 
 use super::caller::{Caller, OpenFile};
 use super::creation::Creation;
-use super::inode::Inode;
+use super::inode::{Inode, InodeId};
 use crate::os::linux::seccomp::{Filter, Notification, Rule};
 
 /// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both flags.
@@ -111,6 +111,13 @@ pub(crate) fn is_plain_write(notification @ Notification { call, args, .. }: &No
 
 fn bypasses_cache(notification: &Notification) -> bool {
     CACHE_BYPASSES.iter().any(|rule| rule.matches(notification))
+}
+
+/// Returns the file of an `fsync` or `fdatasync`, and its current length. This takes only one system call.
+pub(crate) fn synced_length(Notification { call, tid, args, .. }: &Notification) -> Option<(InodeId, u64)> {
+    call.filter(|call| matches!(*call, libc::SYS_fsync | libc::SYS_fdatasync))?;
+    let file = std::fs::metadata(format!("/proc/{tid}/fd/{}", args[0] as i32)).ok()?;
+    Some((InodeId::of(&file), file.len()))
 }
 
 /// Returns the name of a system call that syncs.

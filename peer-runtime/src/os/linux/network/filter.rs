@@ -26,7 +26,7 @@ const RULES: [Rule; 6] = [
     Rule::always(libc::SYS_sendmmsg),
     // Only if the address length is not 0. This skips `send`, which is `sendto` without an address.
     Rule::any_bit(libc::SYS_sendto, 5, u32::MAX),
-    Rule::with_value(libc::SYS_prctl, 0, libc::PR_SET_DUMPABLE as u32),
+    Rule::always(libc::SYS_prctl).when(0, libc::PR_SET_DUMPABLE as u32),
 ];
 
 /// Intercepts every socket system call that takes an address. This applies to the calling thread, and to the threads
