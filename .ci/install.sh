@@ -94,6 +94,7 @@ install_programs() {
     command -v git >/dev/null || missing+=(git)
     command -v ip >/dev/null || missing+=(iproute2)
     [ -x /usr/sbin/nscd ] || missing+=(nscd)
+    command -v mount >/dev/null || missing+=(mount)
     command -v ssh >/dev/null || missing+=(openssh-client)
     [ -x /usr/sbin/sshd ] || missing+=(openssh-server)
     command -v docker >/dev/null || missing+=(docker.io)

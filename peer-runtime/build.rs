@@ -10,6 +10,7 @@ fn main() {
     let is_linux = is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") && !is(PORTABLE, "1");
     let can_unwind = is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64");
     define("linux_backend", is_linux);
+    define("sanitized", env::var_os("CARGO_CFG_SANITIZE").is_some());
     // Elsewhere these features compile to their stand-ins, so that one Cargo.toml serves a whole team.
     define("hosts", is_linux && is("CARGO_FEATURE_HOSTS", "1"));
     define("stacks", is_linux && can_unwind && is("CARGO_FEATURE_STACKS", "1"));

@@ -48,6 +48,7 @@ async fn start_nscd() -> peer::Result {
 
 #[peer_test]
 async fn names_resolve_beside_nscd() -> peer::Result {
+    require_root();
     installed("nscd", "nscd");
     let setup = "mount -t tmpfs none /run; mount -t tmpfs none /var/cache; mkdir /run/nscd /var/cache/nscd";
     let origin = origin_after(setup, "").await?;
@@ -57,6 +58,7 @@ async fn names_resolve_beside_nscd() -> peer::Result {
 
 #[peer_test]
 async fn names_resolve_where_another_service_precedes_the_hosts_file() -> peer::Result {
+    installed("mount", "mount");
     let setup = "echo 'hosts: dns [!SUCCESS=return] files' >services; mount --bind services /etc/nsswitch.conf";
     Ok(origin_after(setup, "").await?.call(reach_a_node_by_name, ()).timeout(DEADLINE).await?)
 }

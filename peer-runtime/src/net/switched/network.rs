@@ -66,7 +66,7 @@ impl Network {
     pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Self>, Error> {
         let failed = |kind, what: String| Error::new(kind, "creating a network", what);
         let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
-        os::network::redirect_process(mark_of, client_socket)
+        os::network::redirect_process(has_network, mark_of, client_socket)
             .map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
         let seed = seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
         let node = launch::request(&StartOptions::new())?;
@@ -197,6 +197,10 @@ async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnO
 fn mark_of(ip: Ipv4Addr) -> Option<u32> {
     let subnet = Subnet::of(ip)?;
     Some(MARKS[usize::from(subnet.0)].load(Ordering::Acquire)).filter(|mark| *mark != 0)
+}
+
+fn has_network() -> bool {
+    MARKS.iter().any(|mark| mark.load(Ordering::Acquire) != 0)
 }
 
 fn client_socket(ip: Ipv4Addr, arguments: [i32; 3]) -> io::Result<OwnedFd> {

@@ -10,6 +10,7 @@ fn refused<T>() -> io::Result<T> {
 }
 
 pub(crate) fn redirect_process(
+    _: fn() -> bool,
     _: fn(Ipv4Addr) -> Option<u32>,
     _: fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>,
 ) -> io::Result<()> {

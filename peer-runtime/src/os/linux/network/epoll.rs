@@ -10,6 +10,7 @@ use std::os::fd::{AsRawFd, RawFd};
 use std::thread;
 
 use rustix::io::{dup2, fcntl_dupfd_cloexec};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use socket2::Socket;
 
 use super::passing::copy_descriptor;
@@ -71,6 +72,11 @@ pub(super) fn transfer_in(
 ) -> io::Result<()> {
     if registrations.is_empty() {
         return Ok(());
+    }
+    // The other process may have raised its own limit of open files.
+    let limit = getrlimit(Resource::Nofile);
+    if limit.current.is_some_and(|current| current <= fd as u64) {
+        setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit })?;
     }
     let with_own_table = || {
         // SAFETY: this gives the thread an empty table, and closes nothing for other threads. From here on, the thread

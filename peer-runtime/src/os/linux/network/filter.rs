@@ -97,7 +97,11 @@ fn route_of(call: &Notification, memories: &Memories) -> io::Result<Option<Route
         })
     };
     let route = destination::find(number, call.args, read, Route::to);
-    if is_denied.get() && destination::may_send_to_ip(number, call.args) { Err(Errno::PERM.into()) } else { Ok(route) }
+    if is_denied.get() && redirect::has_network() && destination::may_send_to_ip(number, call.args) {
+        Err(Errno::PERM.into())
+    } else {
+        Ok(route)
+    }
 }
 
 /// Blocks all signals on this thread, as `epoll::transfer_in` requires.

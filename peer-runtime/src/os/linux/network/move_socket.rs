@@ -61,7 +61,9 @@ pub(super) fn replace_own(old: &Socket, new: &Socket) -> io::Result<()> {
     transfer(fd, &registrations, || overwrite(fd, new))?;
     if Registration::find(witness.as_raw_fd(), table.tid, fd, inode).is_some() {
         for duplicate in search.duplicates(fd, inode) {
-            transfer(duplicate, &search.registrations(duplicate, inode), || overwrite(duplicate, new))?;
+            // Another thread may have closed the duplicate since the search, and reused its number.
+            let replace = || if table.is_socket(duplicate, inode) { overwrite(duplicate, new) } else { Ok(()) };
+            transfer(duplicate, &search.registrations(duplicate, inode), replace)?;
         }
     }
     Ok(())

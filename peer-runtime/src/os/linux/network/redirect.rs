@@ -26,6 +26,7 @@ type SocketIn = fn(Ipv4Addr, [i32; 3]) -> io::Result<OwnedFd>;
 struct Router {
     /// The pid of the process that owns the networks. A forked child must not use its parent's networks.
     pid: u32,
+    has_network: fn() -> bool,
     mark_of: MarkOf,
     socket_in: SocketIn,
 }
@@ -33,14 +34,19 @@ struct Router {
 static ROUTER: OnceLock<Router> = OnceLock::new();
 
 /// Redirects the socket calls that any thread of this process makes through the C library.
-pub(crate) fn redirect_process(mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
-    ROUTER.get_or_init(|| Router { pid: std::process::id(), mark_of, socket_in });
+pub(crate) fn redirect_process(has_network: fn() -> bool, mark_of: MarkOf, socket_in: SocketIn) -> io::Result<()> {
+    ROUTER.get_or_init(|| Router { pid: std::process::id(), has_network, mark_of, socket_in });
     Ok(())
 }
 
 /// Returns the pid of the process that owns the test networks, or `None` if it has never created one.
 pub(super) fn owner() -> Option<u32> {
     ROUTER.get().map(|router| router.pid)
+}
+
+/// Whether any test network exists right now.
+pub(super) fn has_network() -> bool {
+    ROUTER.get().is_some_and(|router| (router.has_network)())
 }
 
 /// Returns the error of a socket call whose socket could not be moved.

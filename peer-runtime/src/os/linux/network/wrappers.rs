@@ -16,10 +16,11 @@ use super::redirect::{self, Route};
 use super::{destination, filter};
 
 /// Defines a weak symbol that jumps to the function of the same name, so that an executable's own definition takes
-/// precedence. Stable Rust has no attribute for this.
+/// precedence. Stable Rust has no attribute for this. A build with a sanitizer keeps strong symbols, because the
+/// sanitizer's own weak symbols would otherwise replace the wrappers.
 macro_rules! weak_symbol {
     ($name:ident, $architecture:literal, $jump:literal) => {
-        #[cfg(target_arch = $architecture)]
+        #[cfg(all(target_arch = $architecture, not(sanitized)))]
         std::arch::global_asm!(
             ".pushsection .text",
             ".balign 4",
@@ -51,7 +52,7 @@ macro_rules! wrap {
 
             /// # Safety
             /// The requirements are the same as for the C library function of this name.
-            #[cfg_attr(not(any(target_arch = "x86_64", target_arch = "aarch64")), unsafe(no_mangle))]
+            #[cfg_attr(any(sanitized, not(any(target_arch = "x86_64", target_arch = "aarch64"))), unsafe(no_mangle))]
             unsafe extern "C" fn $name(fd: c_int, $($argument: $type),*) -> $result {
                 type Function = Option<unsafe extern "C" fn(c_int, $($type),*) -> $result>;
                 let original = ORIGINALS.get().map(|it| it.$name).unwrap_or_default();
