@@ -118,7 +118,8 @@ async fn fails() -> peer::Result {
 
 #[peer_test]
 async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Result {
-    let failed = run(driven!("fails").env("PEER_DUMP_DIR", priv_dir()?)).failed();
+    // Without the variable of cargo, the command runs this executable directly.
+    let failed = run(driven!("fails").env_remove("CARGO_PKG_NAME").env("PEER_DUMP_DIR", priv_dir()?)).failed();
     let replay = failed.stdout.lines().find_map(|line| line.trim().strip_prefix("replay: ")).unwrap();
     // The workload does not run again, so its fix changes nothing.
     run(support::command("sh").args(["-c", replay]).env("FIXED", "1").env("PEER_DUMP_DIR", priv_dir()?))

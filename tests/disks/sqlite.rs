@@ -47,8 +47,8 @@ async fn explore(journal: &str, synchronous: &str, commits: u64) -> peer::Result
 #[peer_test(timetrap = "30m")]
 async fn sqlite_recovers_from_every_state_with_both_journals() -> peer::Result {
     let states = number("DISK_STATES", 150);
-    for (journal, synchronous, states_per_commit) in [("delete", "extra", 50), ("wal", "full", 50)] {
-        let coverage = explore(journal, synchronous, states / states_per_commit).await?;
+    for (journal, synchronous) in [("delete", "extra"), ("wal", "full")] {
+        let coverage = explore(journal, synchronous, 2 + states / 50).await?;
         assert!(coverage.checked() as u64 >= states && coverage.skipped() == 0, "{coverage}");
     }
     Ok(())

@@ -55,7 +55,10 @@ pub(crate) fn forgotten_pages() -> Violations {
 /// in an example, and that of the README in a page. Hidden lines are refused: GitHub shows them.
 pub(crate) fn code_without_a_test() -> Violations {
     let mut violations = Violations::default();
-    let examples = files("rs").into_iter().filter(|file| file.path.starts_with("examples/"));
+    // The second folder has an example whose dependency the workspace does not build.
+    let is_example =
+        |path: &str| ["examples/", "tests/consumers/jammdb-crashes/"].iter().any(|it| path.starts_with(it));
+    let examples = files("rs").into_iter().filter(|file| is_example(&file.path));
     let examples: String = examples.map(|file| trimmed(&file.text)).collect();
     let mut pages = files("md");
     pages.retain(|page| page.path.starts_with(PAGES));

@@ -76,11 +76,6 @@ impl AttemptOutcome {
         (self.attachments, self.lane) = (scope.attachments(), scope.lane().entries());
         self.seed = scope.network().seed();
         #[cfg(feature = "faults")]
-        self.comments.extend(scope.progress().finish().map(|progress| {
-            format!("an exploration was still running ({progress}); the `timetrap` must cover its `budget`, its `check_timeout` \
-                and shrinking")
-        }));
-        #[cfg(feature = "faults")]
         if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
             let command = rerun::somehow(scope.name(), rerun::Ignored::of_plain_test());
             (self.replay, self.seed) = (Some(Replay { variable, file, command, can_shrink: false }), Some(seed));

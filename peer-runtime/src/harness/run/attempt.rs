@@ -103,6 +103,11 @@ pub(super) fn run(
     if has_report {
         outcome.keep_files(&scope);
         outcome.note_tracing();
+        #[cfg(feature = "faults")]
+        if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.problem, scope.progress().finish()) {
+            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking";
+            outcome.comments.push(format!("an exploration was still running ({progress}); {hint}"));
+        }
     }
     // Include the output of the groups' peers only if the test failed.
     outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);

@@ -29,7 +29,7 @@ fn intact_rows() -> peer::Result<Vec<u8>> {
 }
 
 #[peer_test(nodes = 1, disks)]
-#[ignore = "it fails, and the next test runs it"]
+#[ignore = "it fails, as intended"]
 async fn commits_survive(nodes: Nodes) -> peer::Result {
     nodes[0].call(create, ()).await?;
     let workload = async |acks| Ok(nodes[0].call(commit_rows, (acks,)).await?);

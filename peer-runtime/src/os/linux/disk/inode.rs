@@ -180,7 +180,8 @@ impl Inode {
     /// Returns the names and values of the extended attributes that users can set.
     pub(crate) fn extended_attributes(&self) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
         let mut attributes = Vec::new();
-        if rustix::fs::listxattr(self.link(), &mut [0_u8; 0][..]) == Ok(0) {
+        // Most files have none, and need no large buffers.
+        if rustix::fs::listxattr(self.link(), &mut [0_u8][..]) == Ok(0) {
             return Ok(attributes);
         }
         let (mut names, mut value) = (vec![0_u8; ATTRIBUTE], vec![0_u8; ATTRIBUTE]);
