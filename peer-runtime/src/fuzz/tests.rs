@@ -58,14 +58,17 @@ fn wire_never_panics() {
     }
 }
 
-/// Generates either random bytes, or a splice of two corpus inputs with a few bytes changed.
+/// Generates either random bytes, or one corpus input or a splice of two with a few bytes changed.
 fn inputs(kept: Vec<Vec<u8>>) -> impl Strategy<Value = Vec<u8>> {
+    // A splice almost never has the exact length that some formats require.
+    let whole = select(kept.clone());
     let joined =
         (select(kept.clone()), any::<Index>(), select(kept), any::<Index>()).prop_map(|(one, to, other, from)| {
             let (to, from) = (to.index(one.len() + 1), from.index(other.len() + 1));
             [&one[..to], &other[from..]].concat()
         });
-    let changed = (joined, vec((any::<Index>(), any::<u8>()), 0..4)).prop_map(|(mut input, changes)| {
+    let base = prop_oneof![1 => whole, 9 => joined];
+    let changed = (base, vec((any::<Index>(), any::<u8>()), 0..4)).prop_map(|(mut input, changes)| {
         for (place, byte) in changes {
             if !input.is_empty() {
                 let place = place.index(input.len());
