@@ -35,6 +35,17 @@ pub fn file(name: &str, default: &str) -> Option<PathBuf> {
     Some(if path.is_dir() { path.join(default) } else { path })
 }
 
+/// Returns the seed that `PEER_SEED` sets.
+pub fn seed() -> Result<Option<u64>, String> {
+    variable("PEER_SEED", |text| number(text, 0..=u64::MAX))
+}
+
+/// Multiplies a time limit by `PEER_TIMETRAP_FACTOR`.
+pub fn scaled(limit: Duration) -> Result<Duration, String> {
+    let factor = variable("PEER_TIMETRAP_FACTOR", factor)?.unwrap_or(1.0);
+    Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
+}
+
 /// Parses a variable. The error is a sentence that names the variable.
 pub fn variable<T>(name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, String> {
     let Some(text) = text(name) else { return Ok(None) };

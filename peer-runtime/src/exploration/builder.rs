@@ -174,12 +174,10 @@ impl Exploration {
         if settings.parallel == 0 || check_timeout.is_zero() {
             return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
         }
-        settings.seed =
-            setting::variable("PEER_SEED", |text| setting::number(text, 0..=u64::MAX))?.unwrap_or(settings.seed);
+        settings.seed = setting::seed()?.unwrap_or(settings.seed);
         let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))?;
         settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
-        let factor = setting::variable("PEER_TIMETRAP_FACTOR", setting::factor)?.unwrap_or(1.0);
-        let timeout = Duration::try_from_secs_f64(check_timeout.as_secs_f64() * factor).unwrap_or(Duration::MAX);
+        let timeout = setting::scaled(check_timeout)?;
         let ordinal = test.count_exploration();
         let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
         Ok((Run { test, node, settings, timeout, ordinal }, replayed))
@@ -209,7 +207,7 @@ impl Run {
         self.node.current().kill(OPERATION).await;
         let (checker, _hidden) = self.checker(check)?;
         let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
-            Checked::Passed => return Ok(Coverage { planned: 1, checked: 1, ..Coverage::default() }),
+            Checked::Passed => return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() }),
             Checked::Unused => return Err(unused_state()),
             Checked::Failed(finding) => finding,
         };

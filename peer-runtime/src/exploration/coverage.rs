@@ -24,7 +24,7 @@ pub struct Coverage {
     pub(super) sampled: usize,
     pub(super) planned: usize,
     /// The states on which the check has run.
-    pub(super) checked: usize,
+    pub(super) ran: usize,
     /// Those of them that the check did not look at.
     pub(super) unused: usize,
     /// The syncs of which the check has looked at a state.
@@ -42,7 +42,7 @@ impl Coverage {
 
     /// Returns how many crash states were checked.
     pub fn checked(&self) -> usize {
-        self.checked - self.unused
+        self.ran - self.unused
     }
 
     /// Returns how many of the chosen crash states did not fit into the [`budget`](super::Exploration::budget), or were
@@ -52,7 +52,7 @@ impl Coverage {
     }
 
     pub(super) fn progress(&self) -> String {
-        format!("checked {} of {}", self.checked, count(self.planned as u64, "crash state"))
+        format!("checked {} of {}", self.ran, count(self.planned as u64, "crash state"))
     }
 }
 
@@ -61,7 +61,7 @@ impl fmt::Display for Coverage {
         let Some(seed) = self.seed else { return f.write_str("checked only the replayed crash state, which passed") };
         let [states, syncs] = [count(self.checked() as u64, "crash state"), count(self.syncs as u64, "sync")];
         write!(f, "checked {states} of {syncs} in {}, and skipped {}", timeouts::tenths(self.took), self.skipped())?;
-        if self.checked < self.planned {
+        if self.ran < self.planned {
             f.write_str("; raise `budget` to check more")?;
         }
         if self.unused > 0 {

@@ -86,8 +86,7 @@ impl Search<'_> {
         let mut reached = HashSet::new();
         loop {
             // The first check runs alone. It shows whether the check works at all, and whether checks can overlap.
-            let width =
-                if coverage.checked == 0 || self.checker.original.is_serial() { 1 } else { self.settings.parallel };
+            let width = if coverage.ran == 0 || self.checker.original.is_serial() { 1 } else { self.settings.parallel };
             let room =
                 if failed.is_empty() && !deadline.left().is_zero() { width.saturating_sub(running.len()) } else { 0 };
             for (index, &(point, recipe)) in states.by_ref().take(room) {
@@ -104,7 +103,7 @@ impl Search<'_> {
                     coverage.reached = reached.len();
                 }
             }
-            (coverage.checked, coverage.took) = (coverage.checked + 1, timeouts::now() - began);
+            (coverage.ran, coverage.took) = (coverage.ran + 1, timeouts::now() - began);
             self.checker.test.progress().update(coverage.progress());
         }
         Ok(failed.into_iter().min_by_key(|(index, _)| *index).map(|(_, bad)| bad))
@@ -142,7 +141,7 @@ impl Search<'_> {
                     .to_owned(),
             ),
         }
-        if coverage.checked == 1 {
+        if coverage.ran == 1 {
             let hint = "the check must use `state.start()` or `state.directory()`; the workload's node and its directory \
                 are not available to it";
             remarks.push(hint.to_owned());

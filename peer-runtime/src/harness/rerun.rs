@@ -65,12 +65,12 @@ pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
 
 /// Returns the result of [`command`], or else the command that runs this executable directly.
 #[cfg(feature = "faults")]
-pub(crate) fn somehow(test: &str, ignored: Ignored) -> String {
+pub(crate) fn command_or_executable(test: &str, ignored: Ignored) -> String {
     command(test, ignored).unwrap_or_else(|| directly(test, ignored))
 }
 
 /// The command that runs this executable directly, without cargo or nextest.
-pub(crate) fn directly(test: &str, ignored: Ignored) -> String {
+fn directly(test: &str, ignored: Ignored) -> String {
     line(std::iter::once(&*name::own_path().to_string_lossy()).chain(filter(test, ignored)))
 }
 

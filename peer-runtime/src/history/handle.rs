@@ -194,8 +194,7 @@ impl<C: Checker> History<C> {
 
 fn scaled(limits: Limits) -> Limits {
     // The harness reports an invalid value.
-    let factor = setting::variable("PEER_TIMETRAP_FACTOR", setting::factor).ok().flatten().unwrap_or(1.0);
-    Limits { time: Duration::try_from_secs_f64(limits.time.as_secs_f64() * factor).unwrap_or(Duration::MAX), ..limits }
+    Limits { time: setting::scaled(limits.time).unwrap_or(limits.time), ..limits }
 }
 
 fn named(verb: &str, path: &Path, error: &io::Error) -> io::Error {

@@ -7,6 +7,7 @@ use std::panic::Location;
 use std::pin::pin;
 use std::time::Duration;
 
+use peer_base::util::setting;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use rand::Rng;
@@ -210,7 +211,7 @@ impl<'a> Nemesis<'a> {
         } else {
             // Default to the network's seed, so that a single `PEER_SEED` reproduces both the schedule and the packet
             // losses.
-            let seed = settings::seed()?.or(self.seed).or_else(|| player.cluster.net.as_ref().map(Net::seed));
+            let seed = setting::seed()?.or(self.seed).or_else(|| player.cluster.net.as_ref().map(Net::seed));
             let seed = seed.unwrap_or_else(|| UnwrapErr(SysRng).next_u32().into());
             let faults = self.faults.unwrap_or_else(|| default_faults(&player.cluster));
             let menu = Menu { faults, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() };

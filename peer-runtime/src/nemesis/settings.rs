@@ -13,10 +13,6 @@ const FILE_BYTES: u64 = 16 << 20;
 /// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.
 const SHRINK: Duration = Duration::from_secs(10 * 60);
 
-pub(super) fn seed() -> Result<Option<u64>, String> {
-    setting::variable("PEER_SEED", |text| setting::number(text, 0..=u64::MAX))
-}
-
 /// Returns the time limit for shrinking a failing schedule, or `None` if shrinking is off.
 pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
     let parse = |text: &str| match setting::switch(text) {

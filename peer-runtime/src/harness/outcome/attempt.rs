@@ -77,7 +77,7 @@ impl AttemptOutcome {
         self.seed = scope.network().seed();
         #[cfg(feature = "faults")]
         if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
-            let command = rerun::somehow(scope.name(), rerun::Ignored::of_plain_test());
+            let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
             (self.replay, self.seed) = (Some(Replay { variable, file, command, can_shrink: false }), Some(seed));
         }
         #[cfg(feature = "harness")]

@@ -179,7 +179,7 @@ impl Network {
 }
 
 fn seed() -> Result<u64, String> {
-    let chosen = setting::variable("PEER_SEED", |text| setting::number(text, 0..=u64::MAX))?;
+    let chosen = setting::seed()?;
     Ok(chosen.unwrap_or_else(|| UnwrapErr(SysRng).random()))
 }
 

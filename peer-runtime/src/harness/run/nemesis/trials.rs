@@ -57,7 +57,7 @@ pub(crate) fn attempt(
         faults(schedule)
     ));
     outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
-    let command = rerun::somehow(&test.path(), rerun::Ignored::of(test));
+    let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
     let mut replay =
         Replay { variable: "PEER_NEMESIS", file: SCHEDULE_FILE, command, can_shrink: !schedule.steps.is_empty() };
     // Ignore an invalid `PEER_SHRINK` value here, because the nemesis has already rejected it.
