@@ -306,3 +306,26 @@ async fn skips_a_state() -> peer::Result {
 async fn a_pass_with_skipped_states_says_so() {
     run(&mut driven!("skips_a_state")).passed().says(&["skipped crash states: 1, syncs without any check: 1"]);
 }
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn leaks_and_injects_in_vain() -> peer::Result {
+    let check = async |state: CrashState<()>| {
+        let shell = state.start().await?;
+        shell.disk().fail_syncs().await?;
+        shell::run(&shell, "setsid sleep 1000 &").await;
+        shell.end_input()?;
+        shell.gone().await;
+        Ok(())
+    };
+    explore_script("sync .", check).await.map(drop)
+}
+
+#[peer_test]
+async fn the_caveats_and_leaks_of_a_check_are_printed() {
+    run(&mut driven!("leaks_and_injects_in_vain")).passed().says(&[
+        "in a check of the exploration",
+        "met no sync",
+        "leaked",
+    ]);
+}

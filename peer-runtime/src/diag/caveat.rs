@@ -40,6 +40,8 @@ pub(crate) enum Doubt {
     NoTear(String),
     /// The workload of an exploration recorded no acknowledgement.
     NothingAcknowledged,
+    /// The caveat of one recovery check of an exploration.
+    InCheck(String),
     /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
     StatesSkipped { states: usize, whole_syncs: usize },
     /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
@@ -112,6 +114,7 @@ impl fmt::Display for Doubt {
             Self::StatesSkipped { states, whole_syncs } => {
                 write!(f, "the exploration is incomplete; skipped crash states: {states}, syncs without any check: {whole_syncs}")
             }
+            Self::InCheck(caveat) => write!(f, "in a check of the exploration, {caveat}"),
             Self::NothingAcknowledged => f.write_str(
                 "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",
             ),

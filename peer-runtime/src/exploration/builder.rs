@@ -212,7 +212,7 @@ impl Run {
             Checked::Failed(finding) => finding,
         };
         if let Ok(Checked::Failed(again)) = checker.in_test(saved.disk, &saved.log).await {
-            finding = again;
+            finding.update(again);
         }
         Err(finding.report(&saved.description, &["this run replayed a saved state".into()]))
     }
@@ -221,6 +221,15 @@ impl Run {
         let original = Original::new(self.node.options(), &self.node.priv_dir()?, self.settings.parallel == 1)
             .map_err(io_error("find the node's directory"))?;
         let hidden = original.hide().map_err(io_error("move the node's directory aside"))?;
-        Ok((Checker { test: self.test.clone(), original: Arc::new(original), check, timeout: self.timeout }, hidden))
+        Ok((
+            Checker {
+                test: self.test.clone(),
+                original: Arc::new(original),
+                check,
+                timeout: self.timeout,
+                passed_on: Default::default(),
+            },
+            hidden,
+        ))
     }
 }

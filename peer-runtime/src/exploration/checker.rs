@@ -1,6 +1,7 @@
 //! Runs the user's check on one crash state, and decides whether the recovery has failed.
 
 use std::any::Any;
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
@@ -22,8 +23,10 @@ use super::finding::{Finding, error, io_error};
 use super::original::Original;
 use super::state::Site;
 use crate::api::options::Crashes;
+use crate::api::owner::{PeerEvent, PeerEvents};
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Observation, Verdict};
+use crate::diag::caveat::Doubt;
 use crate::disk::crash::DiskState;
 use crate::origin::Adopter;
 use crate::scope::{Nested, Scope};
@@ -37,6 +40,14 @@ pub(super) struct Checker<'a> {
     pub(super) original: Arc<Original>,
     pub(super) check: Check<'a>,
     pub(super) timeout: Duration,
+    pub(super) passed_on: PassedOn,
+}
+
+/// What the test has already received from a check. Thousands of checks would repeat the same lines.
+#[derive(Default)]
+pub(super) struct PassedOn {
+    caveats: Cell<bool>,
+    leaks: Cell<bool>,
 }
 
 /// The result of one check.
@@ -48,17 +59,29 @@ pub(super) enum Checked {
 }
 
 impl Checker<'_> {
-    /// Checks a state in a nested scope, which leaves no trace in the test's report.
+    /// Checks a state in a nested scope, whose peers and output stay out of the test's report.
     pub(super) async fn apart(&self, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let since = Instant::now();
         let nested = Nested::new(&self.test)?;
         let (scope, checked) = (nested.scope().clone(), self.run(nested.scope(), disk, log).await);
         nested.end().await;
+        self.pass_on(&scope);
         // A crash that was still in progress when the check returned is known only now.
         checked.map(|checked| match checked {
             Checked::Failed(_) => checked,
             _ => crash(&scope, since).map_or(checked, Checked::Failed),
         })
+    }
+
+    /// Gives the test the caveats of the first check that has any, and likewise the leaked processes.
+    fn pass_on(&self, check: &Scope) {
+        let (caveats, leaks) = (check.caveats().take_lines(), check.leaks());
+        if !caveats.is_empty() && !self.passed_on.caveats.replace(true) {
+            caveats.into_iter().for_each(|line| drop(self.test.caveats().raise(Doubt::InCheck(line))));
+        }
+        if !leaks.is_empty() && !self.passed_on.leaks.replace(true) {
+            leaks.into_iter().for_each(|leak| self.test.event("", PeerEvent::Leaked(leak)));
+        }
     }
 
     /// Checks a state in the test's own scope. The test's report then has the output, the stacks and the files of the

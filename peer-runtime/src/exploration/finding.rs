@@ -36,7 +36,17 @@ pub(super) enum Finding {
 }
 
 impl Finding {
-    pub(super) fn is_timeout(&self) -> bool {
+    /// Takes the finding of a later check, and returns whether it did. A time-out on a busy machine must not replace
+    /// another kind of finding.
+    pub(super) fn update(&mut self, later: Self) -> bool {
+        let is_taken = self.is_timeout() || !later.is_timeout();
+        if is_taken {
+            *self = later;
+        }
+        is_taken
+    }
+
+    fn is_timeout(&self) -> bool {
         match self {
             Self::Returned(failure) => failure.error().downcast_ref().is_some_and(Error::is_timeout),
             finding => matches!(finding, Self::Hung(_)),

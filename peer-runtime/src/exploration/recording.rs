@@ -48,7 +48,7 @@ impl<'a> Session<'a> {
         let recording = self.device.finish_recording().await.map_err(io_error("record the workload"))?;
         if recording.syncs == 0 {
             let what = "the node made no sync in its directory during the workload, so there is no sync to crash at";
-            return Err(error(ErrorKind::Returned, what).hint(why_no_sync(&recording)));
+            return Err(error(ErrorKind::Returned, what).on(self.node.node()).hint(why_no_sync(&recording)));
         }
         Ok((recording, fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?))
     }

@@ -116,24 +116,21 @@ impl Search<'_> {
         self.save(point, &losses)?;
         progress.announce(format!("{}, and one fails; shrinking it", coverage.progress()));
         let deadline = Deadline::of_user(LEAST_SHRINKING.max(self.settings.budget / 2));
+        let mut remarks = Vec::new();
         let fails = async |candidate: &[Loss]| {
             if deadline.left().is_zero() {
                 return None;
             }
             progress.update("shrinking the crash state that fails".to_owned());
-            let Checked::Failed(again) = self.check(point, candidate).await.ok()? else { return Some(false) };
-            // A time-out on a busy machine must not replace another finding.
-            if again.is_timeout() && !finding.is_timeout() {
-                return Some(false);
+            match self.check(point, candidate).await.map_err(|error| remarks.push(error.to_string())).ok()? {
+                Checked::Failed(again) => Some(finding.update(again)),
+                Checked::Passed | Checked::Unused => Some(false),
             }
-            finding = again;
-            Some(true)
         };
         let is_shrunk = shrink(&self.recording.points[point].snapshot, &mut losses, fails).await.is_some();
         let SavedState { description, disk, log, .. } = self.save(point, &losses)?;
-        let mut remarks = Vec::new();
         match self.checker.in_test(disk, &log).await {
-            Ok(Checked::Failed(again)) => finding = again,
+            Ok(Checked::Failed(again)) => _ = finding.update(again),
             Err(error) => remarks.push(error.to_string()),
             _ => remarks.push(
                 "the same state passed when it was checked again, so the failure depends on timing; if the checks share \
@@ -146,7 +143,7 @@ impl Search<'_> {
                 are not available to it";
             remarks.push(hint.to_owned());
         }
-        remarks.extend((!is_shrunk).then(|| "shrinking ran out of time, so fewer losses may also fail".to_owned()));
+        remarks.extend((!is_shrunk).then(|| "shrinking stopped early, so fewer losses may also fail".to_owned()));
         remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));
         remarks.extend(self.keep_files(self.state(point, &losses)).await.err().map(|error| error.to_string()));
         Ok(finding.report(&description, &remarks))
