@@ -90,6 +90,9 @@ async fn ports_are_free_when_stop_returns() -> peer::Result {
 }
 
 /// Threads that spawn processes until [`end`](Self::end), one of them with `fork`, and one without.
+///
+/// A test that uses them needs a process of its own. Each child holds all sockets of the process until it executes its
+/// program, and each `fork` write-protects all memory, so any other test in the process would take many times as long.
 struct Spawning {
     stop: Arc<AtomicBool>,
     spawned: Arc<AtomicUsize>,
@@ -130,9 +133,15 @@ async fn start_and_stop(name: String) -> Result<(), String> {
     peer.stop().await.map_err(|error| error.to_string())
 }
 
+#[test]
+fn a_name_is_free_for_all_processes_when_stop_returns() {
+    run(&mut driven!("driven_stops")).passed();
+}
+
 /// It starts 200 nodes beside two threads that spawn without pause, which takes over a minute on a busy machine.
 #[peer_test(nodes = 1, timetrap = "5m")]
-async fn a_name_is_free_for_all_processes_when_stop_returns(nodes: Nodes) -> peer::Result {
+#[ignore = "run by `a_name_is_free_for_all_processes_when_stop_returns`"]
+async fn driven_stops(nodes: Nodes) -> peer::Result {
     let spawning = Spawning::begin();
     let name = ct_peer_name!();
     for connection in CONNECTIONS {
@@ -153,8 +162,14 @@ async fn a_name_is_free_for_all_processes_when_stop_returns(nodes: Nodes) -> pee
     Ok(())
 }
 
+#[test]
+fn a_restart_under_the_same_name_works_at_once() {
+    print!("{}", run(&mut driven!("driven_restarts")).passed().stdout);
+}
+
 #[peer_test(timetrap = "off")]
-async fn a_restart_under_the_same_name_works_at_once() -> peer::Result {
+#[ignore = "run by `a_restart_under_the_same_name_works_at_once`"]
+async fn driven_restarts() -> peer::Result {
     let (rounds, begun) = (rounds(150, 1000), Instant::now());
     let spawning = Spawning::begin();
     let name = ct_peer_name!();

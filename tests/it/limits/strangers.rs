@@ -23,16 +23,17 @@ fn come(port: u16, strangers: usize) {
     }
 }
 
-#[peer_test]
+// Each wait has its own deadline. A limit for all strangers together would only measure the load of the machine.
+#[peer_test(timetrap = "off")]
 async fn a_thousand_strangers_stay_out() -> peer::Result {
-    // A peer has 15 s to boot. On a busy machine a thousand strangers take longer, so each of ten peers gets a hundred.
-    for _ in 0..10 {
-        let mut late = Late::start().await;
-        let port = late.port;
-        tokio::task::spawn_blocking(move || come(port, 100)).await?;
-        late.comes().await;
-        late.peer.stop().await?;
-    }
+    let late = Late::unhurried().await;
+    let port = late.port;
+    tokio::task::spawn_blocking(move || come(port, 1_000)).await?;
+    assert_eq!(late.peer.state(), PeerState::Booting);
+    release(&late.fifo);
+    until("the boot", async || late.peer.state() == PeerState::Running).await;
+    goes_on(&late.peer).await;
+    late.peer.stop().await?;
     Ok(())
 }
 

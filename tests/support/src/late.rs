@@ -11,6 +11,8 @@ use crate::inherited::release;
 use crate::peers::goes_on;
 use crate::process::{DEADLINE, Folder};
 
+const WAITS: &str = r#"read line < "$0" && exec "$@""#;
+
 /// A peer with its own control port. It waits for the test before it becomes a node.
 pub struct Late {
     pub peer: Peer,
@@ -24,17 +26,27 @@ impl Late {
     /// Starts a peer that becomes a node in [`comes`](Self::comes).
     pub async fn start() -> Self {
         let exe = std::env::current_exe().unwrap();
-        Self::running(r#"read line < "$0" && exec "$@""#, &[exe.to_str().unwrap()]).await
+        Self::running(WAITS, &[exe.to_str().unwrap()]).await
+    }
+
+    /// Like [`start`](Self::start), but the boot has no time limit and sends no notice. [`release`] the fifo to end it.
+    pub async fn unhurried() -> Self {
+        let exe = std::env::current_exe().unwrap();
+        Self::new(WAITS, &[exe.to_str().unwrap()], |_| WaitBoot::No).await
     }
 
     /// Starts a peer that runs a shell script, whose `$0` is a fifo.
     pub async fn running(script: &str, args: &[&str]) -> Self {
+        Self::new(script, args, |notices| notices.tagged("late")).await
+    }
+
+    async fn new(script: &str, args: &[&str], wait_boot: fn(&BootNotices) -> WaitBoot) -> Self {
         let folder = Folder::new();
         let fifo = folder.fifo("fifo");
         let exec = [&["-c", script, fifo.to_str().unwrap()], args].concat();
         let (port, notices) = (peer::free_port().unwrap(), BootNotices::new());
         let options = StartOptions::new().exec(("sh", exec)).connection(Connection::Tcp(port));
-        let peer = peer::start_link(options.wait_boot(notices.tagged("late"))).await.unwrap();
+        let peer = peer::start_link(options.wait_boot(wait_boot(&notices))).await.unwrap();
         Self { peer, port, notices, fifo, _folder: folder }
     }
 
