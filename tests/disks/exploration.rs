@@ -154,6 +154,11 @@ async fn an_exploration_that_tests_nothing_fails() {
     ] {
         says(explore_script(script, async |_| Ok(())).await.unwrap_err(), &[told]);
     }
+    let never_awaited = async |state: CrashState<()>| {
+        drop(state.start());
+        Ok(())
+    };
+    says(explore_script("sync .", never_awaited).await.unwrap_err(), &["without looking at its crash state"]);
     let only_at_the_end = async |state: CrashState<()>| {
         assert!(state.acknowledged().is_empty() || state.directory().exists());
         Ok(())
@@ -176,7 +181,7 @@ async fn a_missing_last_sync_is_found_at_the_end_of_the_workload() {
 
 #[peer_test]
 async fn a_state_has_the_links_and_modes_of_its_files() -> peer::Result {
-    let script = "mkdir d e; put d/a 1; ln d/a b; ln -s $(pwd -P)/b d/l; chmod 750 d; sync";
+    let script = "mkdir d e; put d/a 1; ln d/a b; ln -s \"$(pwd -P)/b\" d/l; chmod 750 d .; sync";
     let check = async |state: CrashState<()>| {
         let shell = state.start().await?;
         if !state.acknowledged().is_empty() {
@@ -193,17 +198,59 @@ async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Res
     let shell = after("true").await;
     shell.restart_with(shell.options().clone().env_var("DATA", shell.priv_dir()?)).await?;
     let workload = async |acks: Acks<()>| {
-        shell::run(&shell, "put $DATA/a 1; sync a; put a 2; sync a").await;
+        shell::run(&shell, r#"put "$DATA/a" 1; sync a; put a 2; sync a"#).await;
         acks.record(());
         Ok(())
     };
     let check = async |state: CrashState<()>| {
-        shell::run(&state.start().await?, "[ $DATA -ef . ]; put $DATA/a 3").await;
+        shell.priv_dir()?;
+        shell::run(&state.start().await?, r#"[ "$DATA" -ef . ]; put "$DATA/a" 3"#).await;
+        assert_eq!(list(&shell.priv_dir()?), list(state.directory()));
         Ok(())
     };
     assert!(Exploration::new(&shell).parallel(4).run(workload, check).await?.checked() > 4);
     assert_eq!(list(&shell.priv_dir()?), "a=12");
     Ok(())
+}
+
+#[peer_test]
+async fn the_node_keeps_its_unsynced_changes_after_the_exploration() -> peer::Result {
+    let shell = after("put ../shared 1; ln -s ../shared l; sync").await;
+    let workload = async |acks: Acks<()>| {
+        shell::run(&shell, "put a 1; sync a; mv a b").await;
+        acks.record(());
+        Ok(())
+    };
+    let check = async |state: CrashState<()>| fs::read(state.directory().join("l")).map(drop).map_err(Into::into);
+    Exploration::new(&shell).run(workload, check).await?;
+    assert_eq!(shell::survivors(&shell).await, "a=1 l->../shared");
+    Ok(())
+}
+
+/// Moves a file back and forth between two directories, while another thread syncs.
+#[remote]
+fn move_beside_syncs(acks: Acks<()>) -> peer::Result {
+    let syncs = std::thread::spawn(|| (0..50).try_for_each(|_| File::open("log")?.sync_all()));
+    while !syncs.is_finished() {
+        fs::rename("p/x", "q/x").and_then(|()| fs::rename("q/x", "p/x"))?;
+    }
+    acks.record(());
+    Ok(syncs.join().unwrap()?)
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn a_file_that_is_being_renamed_has_one_name_in_each_state(nodes: Nodes) -> peer::Result {
+    let directory = nodes[0].priv_dir()?;
+    ["p", "q"].into_iter().try_for_each(|name| fs::create_dir(directory.join(name)))?;
+    ["p/x", "log"].into_iter().try_for_each(|name| fs::write(directory.join(name), "1"))?;
+    nodes[0].disk().sync().await?;
+    let workload = async |acks| Ok(nodes[0].call(move_beside_syncs, (acks,)).timeout(DEADLINE).await?);
+    let check = async |state: CrashState<()>| {
+        let left = list(state.directory());
+        assert!(left == "log=1 p(x=1) q()" || left == "log=1 p() q(x=1)", "{left}");
+        Ok(())
+    };
+    Exploration::new(&nodes[0]).run(workload, check).await.map(drop)
 }
 
 #[peer_test]

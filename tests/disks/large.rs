@@ -41,6 +41,7 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
         "truncate -s 4000001 a; truncate -s 4M a",
         ": >a; truncate -s 4M a",
         "fallocate --punch-hole -o 5000 -l 50000 a || true",
+        "../calls MADV_REMOVE || true",
         "fallocate --zero-range -o 5000 -l 50000 a || true",
         "fallocate --collapse-range -o 3600K -l 8K a || true",
     ] {

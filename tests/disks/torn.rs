@@ -63,6 +63,19 @@ async fn data_that_is_durable_without_a_sync_is_not_torn() -> peer::Result {
 }
 
 #[peer_test]
+async fn a_file_with_shifted_data_is_not_mixed_with_its_synced_pages() -> peer::Result {
+    for (seed, mode) in (0..12).zip(["collapse", "insert"].into_iter().cycle()) {
+        // Not every file system can shift data.
+        let shell = after(&format!("seq 4000 >a; sync a; fallocate --{mode}-range -o 0 -l 4K a || true")).await;
+        let written = list(&shell.priv_dir()?);
+        shell.disk().tear(seed).await?;
+        let loss = shell.power_off().await?;
+        assert!(list(&shell.priv_dir()?) == written, "{mode}: {loss}");
+    }
+    Ok(())
+}
+
+#[peer_test]
 #[ignore = "another test runs it"]
 async fn heals_before_the_power_loss() -> peer::Result {
     let shell = after("put a 1; sync a; put a 2").await;

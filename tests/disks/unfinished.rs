@@ -104,6 +104,28 @@ async fn a_later_sync_saves_a_dropped_page_only_if_it_was_written_again() -> pee
     Ok(())
 }
 
+#[peer_test]
+async fn a_truncation_discards_dropped_pages_and_old_blocks() -> peer::Result {
+    // The columns are the text of the failed sync, what follows it, and what survives the next sync.
+    for (text, retry, left) in [
+        ("new", "printf new >a", "a=new"),
+        ("new", "printf new >a; sync a; put a er", "a=newer"),
+        ("new", "true", "a=\0\0\0"),
+        ("old", "true", "a=\0\0\0"),
+    ] {
+        let shell = after(&format!("put a old; sync a; printf {text} >a")).await;
+        shell.disk().fail_syncs_and_drop_pages().await?;
+        says(attempt(&shell, "sync a").await.unwrap_err(), &["Input/output error"]);
+        shell.disk().heal().await?;
+        run(&shell, retry).await;
+        // The kernel may write pages back at any time, which clears their dirty flags.
+        File::open(shell.priv_dir()?.join("a"))?.sync_all()?;
+        run(&shell, "sync a").await;
+        assert_eq!(survivors(&shell).await, left, "{text}; {retry}");
+    }
+    Ok(())
+}
+
 /// Overwrites the last byte of a large file as soon as another thread has entered its sync.
 #[remote]
 fn write_into_a_sync() -> peer::Result {

@@ -54,6 +54,10 @@ impl Device {
         match *self {}
     }
 
+    pub(crate) async fn excuse_move(&self) -> io::Result<()> {
+        match *self {}
+    }
+
     pub(crate) async fn tear(&self, _seed: u64) -> io::Result<()> {
         match *self {}
     }

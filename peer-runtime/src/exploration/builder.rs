@@ -199,8 +199,11 @@ impl Run {
         if log.is_empty() {
             self.test.caveats().raise(Doubt::NothingAcknowledged);
         }
-        let (checker, _hidden) = self.checker(check)?;
-        Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await
+        let (checker, hidden) = self.checker(check)?;
+        let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
+        drop(hidden);
+        let excused = self.node.disk().device(OPERATION)?.excuse_move().await;
+        coverage.and_then(|coverage| excused.map(|()| coverage).map_err(io_error("move the node's directory back")))
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {

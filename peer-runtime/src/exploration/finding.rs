@@ -24,7 +24,7 @@ pub(super) fn io_error(doing: &str) -> impl FnOnce(std::io::Error) -> Error {
 
 pub(super) fn unused_state() -> Error {
     error(ErrorKind::Returned, "the check passed without looking at its crash state")
-        .hint("recover the state with `state.start()`")
+        .hint("recover the state with `state.start().await`")
 }
 
 pub(super) enum Finding {

@@ -53,9 +53,8 @@ impl Original {
             return Ok(StartOptions { network: None, ..self.options.clone() });
         }
         self.is_serial.store(true, Ordering::Relaxed);
-        if self.directory.is_symlink() {
-            fs::remove_file(&self.directory)?;
-        }
+        // The path has the link to an earlier state, or an empty directory that `Peer::priv_dir` has made.
+        resources::remove(&self.directory)?;
         symlink(state, &self.directory).map(|()| self.options.clone())
     }
 }

@@ -63,7 +63,7 @@ impl<T> CrashState<T> {
     /// # Errors
     /// The same errors as [`start`](crate::start).
     pub fn start(&self) -> Start {
-        match self.site.original.options_for(self.directory()) {
+        match self.site.original.options_for(&self.site.directory) {
             Ok(options) => self.start_with(options),
             Err(error) => {
                 let what = format!("cannot link the node's directory to the crash state: {error}");
@@ -76,11 +76,14 @@ impl<T> CrashState<T> {
     /// repair tool. One such process can run at a time for each state. It gets its name and its disk from the state,
     /// and is outside the test's network unless the options name an endpoint.
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
-        self.site.is_used.store(true, Ordering::Relaxed);
         let mut options = options.into().name(&self.site.name).disk(true);
         options.network.get_or_insert(None);
         options.label = Some("recovery".into());
-        self.site.scope.start(options, true)
+        let (site, start) = (Arc::clone(&self.site), self.site.scope.start(options, true));
+        Start::new(async move {
+            site.is_used.store(true, Ordering::Relaxed);
+            start.await
+        })
     }
 }
 

@@ -62,8 +62,12 @@ use crate::protocol::wire::first_edition;
 pub struct Start(Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>);
 
 impl Start {
+    pub(crate) fn new(start: impl Future<Output = Result<Peer, Error>> + Send + 'static) -> Self {
+        Self(Box::pin(start))
+    }
+
     pub(crate) fn failed(error: Error) -> Self {
-        Self(Box::pin(std::future::ready(Err(error))))
+        Self::new(std::future::ready(Err(error)))
     }
 }
 

@@ -119,7 +119,10 @@ impl PrivDir {
 
     pub(crate) fn make_for(&self, name: &str) -> Result<PathBuf, Error> {
         let path = self.make()?.join(priv_dir_name::of_peer(name));
-        secure_dir::create_or_open(&path).map_err(|error| not_made(&path, &error))?;
+        // The peer may have changed the mode of its directory. The scope's directory still keeps other users out.
+        if !path.is_dir() {
+            secure_dir::create_or_open(&path).map_err(|error| not_made(&path, &error))?;
+        }
         Ok(path)
     }
 

@@ -4,9 +4,10 @@
 //! version of a page that the snapshot reads.
 
 use std::collections::{BTreeMap, HashMap};
+use std::fs::Metadata;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use super::contents::Synced;
 use super::image::Image;
@@ -52,7 +53,7 @@ pub(super) fn tear(image: &mut Image, seed: u64) -> io::Result<Account> {
 pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
     let durable = image.names.tree_before(image.journal.names());
     // If the names never stand still, the snapshot lacks the unsynced ones. A half-seen rename could lose a synced file.
-    let current = stable_tree(&image.names)?.unwrap_or_else(|| durable.clone());
+    let current = stable_tree(&mut image.names, &durable)?.unwrap_or_else(|| durable.clone());
     let (mut positions, mut files) = (HashMap::new(), Vec::new());
     for (version, tree) in [durable, current].into_iter().enumerate() {
         for (path, inode) in tree {
@@ -90,6 +91,9 @@ fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
         room = room.saturating_sub(written.content.size());
         if written_through.contains(&inode.birth) || (may_have_moved && durable.is_none()) {
             synchronous.push(file);
+        } else if durable.as_ref().is_some_and(|it| image.contents.was_shifted(inode.id, it)) {
+            // The pages of the two versions no longer correspond, so no real disk has a mixture of them.
+            synced.content = written.content.clone();
         } else if synced.paths.is_empty() && !image.names.contains(inode.id) && image.is_import(inode)? {
             synced.content = written.content.clone();
         } else {
@@ -111,13 +115,15 @@ fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Lists the directory until two successive listings agree.
-fn stable_tree(names: &Names) -> io::Result<Option<Tree>> {
+/// Lists the directory until two successive listings agree, and show no half of a rename.
+fn stable_tree(names: &mut Names, durable: &Tree) -> io::Result<Option<Tree>> {
     let mut tree = None::<Tree>;
     for _ in 0..ATTEMPTS {
         let listing = live::walk(&names.path)?;
         let ids = listing.iter().map(|(path, metadata)| (path, InodeId::of(metadata)));
-        if tree.as_ref().is_some_and(|tree| tree.iter().map(|(path, inode)| (path, inode.id)).eq(ids)) {
+        if tree.as_ref().is_some_and(|tree| tree.iter().map(|(path, inode)| (path, inode.id)).eq(ids))
+            && is_whole(&listing, names, durable)?
+        {
             return Ok(tree);
         }
         let opened = listing.into_iter().map(|(path, metadata)| match names.inode(InodeId::of(&metadata)) {
@@ -129,19 +135,64 @@ fn stable_tree(names: &Names) -> io::Result<Option<Tree>> {
     Ok(None)
 }
 
+/// Whether a listing has each file that it should have, and none too often. A file that moves between two directories
+/// can be missing from any number of listings, or appear in both directories.
+fn is_whole(listing: &BTreeMap<PathBuf, Metadata>, names: &mut Names, durable: &Tree) -> io::Result<bool> {
+    let mut counts = HashMap::<_, u64>::new();
+    for metadata in listing.values() {
+        let count = counts.entry(InodeId::of(metadata)).or_default();
+        *count += 1;
+        if *count > if metadata.is_dir() { 1 } else { metadata.nlink() } {
+            return Ok(false);
+        }
+    }
+    for missing in durable.values().filter(|inode| !counts.contains_key(&inode.id)) {
+        if names.has_link_inside(missing)? {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns the target that a symbolic link needs in a copy of the directory `root`: relative if it is inside `root`, and
+/// absolute if it is outside. `depth` is the number of components in the link's path below `root`.
+fn portable_target(target: PathBuf, root: &Path, depth: usize) -> PathBuf {
+    let mut rest = target.components().filter(|part| *part != Component::CurDir).peekable();
+    let ups = std::iter::from_fn(|| rest.next_if_eq(&Component::ParentDir)).count();
+    let outside = ups.checked_sub(depth).and_then(|above| root.ancestors().nth(above + 1));
+    let target = outside.map(|start| start.join(PathBuf::from_iter(rest))).unwrap_or(target);
+    let up = Path::new(".").join("../".repeat(depth - 1));
+    target.strip_prefix(root).map_or_else(|_| target.clone(), |rest| up.join(rest))
+}
+
 /// `depth` is the number of components in the inode's path below `root`.
 fn attributes(inode: &Inode, root: &Path, depth: usize) -> io::Result<Attributes> {
     let kind = match inode.kind {
         kind if kind.is_file() => Kind::File,
         kind if kind.is_dir() => Kind::Directory,
-        kind if kind.is_symlink() => {
-            // An absolute link into the directory becomes relative, so that it also works in a copy of the directory.
-            let target = inode.target()?;
-            let up = Path::new(".").join("../".repeat(depth - 1));
-            Kind::Symlink(target.strip_prefix(root).map_or_else(|_| target.clone(), |rest| up.join(rest)).into())
-        }
+        kind if kind.is_symlink() => Kind::Symlink(portable_target(inode.target()?, root, depth).into()),
         _ => Kind::Special,
     };
     let (metadata, extended) = (inode.metadata()?, inode.extended_attributes()?);
     Ok(Attributes { kind, mode: metadata.mode(), user: metadata.uid(), group: metadata.gid(), extended })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_symbolic_link_leads_to_the_same_file_from_a_copy_of_the_directory() {
+        for (target, depth, portable) in [
+            ("b", 1, "b"),
+            ("../b", 2, "../b"),
+            ("/test/node/d/b", 2, "./../d/b"),
+            ("/test/shared", 1, "/test/shared"),
+            ("../shared", 1, "/test/shared"),
+            ("./../../../etc/hosts", 2, "/etc/hosts"),
+            ("../node/b", 1, "./b"),
+        ] {
+            assert_eq!(portable_target(target.into(), Path::new("/test/node"), depth), Path::new(portable), "{target}");
+        }
+    }
 }

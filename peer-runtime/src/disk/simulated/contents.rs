@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use super::mirror::{CAPACITY, Mirror};
+use super::mirror::{CAPACITY, Habits, Mirror};
 use crate::disk::crash::{Content, PAGE};
 use crate::os::disk::{Birth, Inode, InodeId, PageCache, Tripwire};
 
@@ -18,6 +18,8 @@ pub(super) struct Synced {
     pub(super) content: Content,
     /// A tripwire in the first page, which was intact after the content was read.
     start: Option<Arc<Tripwire>>,
+    /// How often the node had shifted the data of the file before the sync.
+    shifts: u64,
 }
 
 impl Synced {
@@ -25,11 +27,30 @@ impl Synced {
     pub(super) fn was_emptied(&self) -> bool {
         self.start.as_ref().is_some_and(|start| start.is_tripped())
     }
+
+    /// Returns what the blocks of the file hold on the disk. A truncation has given the file new blocks.
+    fn on_disk(synced: Option<&Self>) -> Content {
+        synced.filter(|it| !it.was_emptied()).map(|it| it.content.clone()).unwrap_or_default()
+    }
 }
 
 impl From<Content> for Synced {
     fn from(content: Content) -> Self {
-        Self { content, start: None }
+        Self { content, ..Self::default() }
+    }
+}
+
+/// `None` stands for all files.
+#[derive(Default)]
+pub(super) struct FileSet(HashSet<Option<Birth>>);
+
+impl FileSet {
+    pub(super) fn insert(&mut self, file: Option<&Inode>) {
+        self.0.insert(file.map(|file| file.birth));
+    }
+
+    fn contains(&self, file: &Inode) -> bool {
+        self.0.contains(&None) || self.0.contains(&Some(file.birth))
     }
 }
 
@@ -38,8 +59,10 @@ pub(super) struct Contents {
     files: HashMap<InodeId, Tracked>,
     /// The total size of the synced contents.
     size: u64,
-    /// The files that the node may change without leaving the change in the page cache. `None` stands for all files.
-    pub(super) uncached: HashSet<Option<Birth>>,
+    /// The files that the node may change without leaving the change in the page cache.
+    pub(super) uncached: FileSet,
+    /// The files in which the node may turn data into holes.
+    pub(super) punched: FileSet,
 }
 
 struct Tracked {
@@ -48,8 +71,9 @@ struct Tracked {
     /// `None` if the file was never synced. It is then empty after a power loss.
     synced: Option<Synced>,
     mirror: Mirror,
-    /// The pages that a failed sync has marked as clean, each with the content of the file at that sync.
-    dropped: BTreeMap<u64, Content>,
+    /// The pages that a failed sync has marked as clean, each with what that sync should have saved.
+    dropped: BTreeMap<u64, Synced>,
+    shifts: u64,
 }
 
 impl Tracked {
@@ -86,25 +110,29 @@ impl Contents {
             synced: None,
             mirror: Mirror::default(),
             dropped: BTreeMap::new(),
+            shifts: 0,
         })
     }
 
     /// Returns what a sync would save now: the current content of the file, without its dropped pages. Fails if that
     /// needs more than `room` bytes.
     pub(super) fn written(&mut self, inode: &Inode, room: u64) -> io::Result<Content> {
-        let trusts_cache = !self.uncached.contains(&None) && !self.uncached.contains(&Some(inode.birth));
+        let habits = Habits { bypasses_cache: self.uncached.contains(inode), punches: self.punched.contains(inode) };
         let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
         if dropped.is_empty() {
-            return mirror.read(inode, room, trusts_cache);
+            return mirror.read(inode, room, habits);
         }
         // The mirror must not evict pages, because that would clear their dirty flags. Only such a flag shows that the
-        // node has written the same bytes again.
-        let (mut content, file) = (mirror.read(inode, room, false)?, inode.open_to_read()?);
+        // node has written the same bytes again, unless it has emptied the file before.
+        let mut content = mirror.read(inode, room, Habits { bypasses_cache: true, ..habits })?;
+        let file = inode.open_to_read()?;
         let cache = PageCache::of(&file);
-        dropped.retain(|&page, old| old.page(page) == content.page(page) && !cache.is_some_and(|it| it.is_dirty(page)));
-        let synced = synced.clone().unwrap_or_default().content;
+        let is_dirty = |page| cache.is_some_and(|cache| cache.is_dirty(page));
+        dropped
+            .retain(|&page, old| old.content.page(page) == content.page(page) && !old.was_emptied() && !is_dirty(page));
+        let on_disk = Synced::on_disk(synced.as_ref());
         for &page in dropped.keys() {
-            content.write(page, synced.page(page));
+            content.write(page, on_disk.page(page));
         }
         Ok(content)
     }
@@ -114,7 +142,18 @@ impl Contents {
         let content = self.written(inode, CAPACITY.saturating_sub(others))?;
         let intact = self.last_sync(inode.id).filter(|last| !last.was_emptied()).and_then(|last| last.start.clone());
         let start = intact.or_else(|| Tripwire::new(&inode.open_to_read().ok()?, 0).map(Arc::new));
-        Ok(self.set(inode, Some(Synced { content, start })))
+        let shifts = self.tracked(inode).shifts;
+        Ok(self.set(inode, Some(Synced { content, start, shifts })))
+    }
+
+    /// Records that the node moves data to other offsets of the file, as `FALLOC_FL_COLLAPSE_RANGE` does.
+    pub(super) fn shift(&mut self, id: InodeId) {
+        self.files.entry(id).and_modify(|file| file.shifts += 1);
+    }
+
+    /// Whether the node has shifted the data of the file since this sync.
+    pub(super) fn was_shifted(&self, id: InodeId, since: &Synced) -> bool {
+        self.files.get(&id).is_some_and(|file| file.shifts != since.shifts)
     }
 
     pub(super) fn set(&mut self, inode: &Inode, content: Option<Synced>) -> ContentEdit {
@@ -158,10 +197,10 @@ impl Contents {
         dropped.is_some_and(|file| file.inode.open_to_read().is_ok_and(|file| PageCache::of(&file).is_none()))
     }
 
-    /// Marks as clean the pages that a failed sync should have saved. `failed` is the content at that sync.
-    pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Content) -> io::Result<()> {
+    /// Marks as clean the pages that a failed sync should have saved.
+    pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Synced) -> io::Result<()> {
         let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
-        let pages = failed.changed_since(&synced.clone().unwrap_or_default().content);
+        let pages = failed.content.changed_since(&Synced::on_disk(synced.as_ref()));
         dropped.extend(pages.into_iter().map(|page| (page, failed.clone())));
         mirror.distrust();
         let file = inode.open_to_read()?;

@@ -267,8 +267,16 @@ impl Controller {
                 self.image.contents.before_writeback(file)
             }
             Effect::BypassCache(file) => {
-                self.image.contents.uncached.insert(file.as_ref().map(|file| file.birth));
+                self.image.contents.uncached.insert(file.as_ref());
                 file.iter().try_for_each(|file| self.image.contents.before_writeback(file))
+            }
+            Effect::Punch(file) => {
+                self.image.contents.punched.insert(file.as_ref());
+                Ok(())
+            }
+            Effect::Shift(file) => {
+                self.image.contents.shift(file.id);
+                Ok(())
             }
             Effect::WriteThrough(file) => self.write_through(file),
             Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {

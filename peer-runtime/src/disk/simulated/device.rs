@@ -137,6 +137,11 @@ impl Device {
         self.ask(Controller::finish_recording).await
     }
 
+    /// Tells the disk that its directory was renamed and is back, with the same content.
+    pub(crate) async fn excuse_move(&self) -> io::Result<()> {
+        self.ask(|disk| disk.image.excuse_move()).await
+    }
+
     pub(crate) fn cancel_recording(&self) {
         self.tell(|disk| disk.recorder = None);
     }

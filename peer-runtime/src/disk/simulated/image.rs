@@ -96,12 +96,12 @@ impl Image {
                     self.outside.forget(&file);
                 }
                 if let (file, Some(synced)) = self.contents.set(&file, before) {
-                    failed.entry(file.id).or_insert((file, synced.content));
+                    failed.entry(file.id).or_insert((file, synced));
                 }
             }
         }
         failed.retain(|_, (file, _)| drops_pages && !self.write_through.contains(&file.birth));
-        failed.values().try_for_each(|(file, content)| self.contents.drop_pages(file, content))
+        failed.values().try_for_each(|(file, synced)| self.contents.drop_pages(file, synced))
     }
 
     pub(super) fn sync(&mut self, inode: &Inode) -> io::Result<()> {
@@ -219,6 +219,14 @@ impl Image {
             changed.filter_map(|(path, _)| Inode::at(&path).transpose()).collect::<io::Result<_>>()?;
         changed.iter().for_each(|inode| self.contents.save_whole(inode.id));
         self.commit(|image| image.sync_each(changed, Reach::Entries))
+    }
+
+    /// Keeps a rename of the directory itself from counting as a change that the test has made in it.
+    pub(super) fn excuse_move(&mut self) -> io::Result<()> {
+        let root = self.names.root.metadata()?;
+        self.left.entry(Birth::of(&root)).and_modify(|left| *left = stamp(&root));
+        timestamp_barrier();
+        Ok(())
     }
 
     /// Whether an inode without a durable name came from outside the directory, where its content was durable.

@@ -41,6 +41,13 @@ pub(super) struct Mirror {
     futile_evictions: u32,
 }
 
+/// How the node may have changed a file without leaving a page in the page cache.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Habits {
+    pub(super) bypasses_cache: bool,
+    pub(super) punches: bool,
+}
+
 /// The means to notice that something else has removed pages from the cache since the mirror's own eviction.
 struct Eviction {
     purges: u64,
@@ -52,7 +59,7 @@ struct Eviction {
 
 impl Eviction {
     /// Returns the pages that may have been written since the eviction, or `None` if these are unknown. `data` has the
-    /// pages that are no holes.
+    /// pages that are no holes, at least from the previous last page on.
     fn used_pages(
         &mut self,
         file: &File,
@@ -78,22 +85,27 @@ fn end_of(file: &File, last: u64) -> Option<(u64, Tripwire)> {
 }
 
 impl Mirror {
-    /// Returns the current content of the file. Fails if the copy would need more than `room` bytes. `trusts_cache`
-    /// says whether all writes since the last call have stayed in the page cache.
-    pub(super) fn read(&mut self, inode: &Inode, room: u64, trusts_cache: bool) -> io::Result<Content> {
+    /// Returns the current content of the file. Fails if the copy would need more than `room` bytes.
+    pub(super) fn read(&mut self, inode: &Inode, room: u64, habits: Habits) -> io::Result<Content> {
         let (eviction, length, size) = (self.eviction.take(), self.content.length(), self.content.size());
         let (file, metadata) = (inode.open_to_read()?, inode.metadata()?);
         self.content.set_length(metadata.len());
         self.content.modified = metadata.modified().ok();
         let pages = metadata.len().div_ceil(PAGE);
-        let data = clear_holes(&mut self.content, &file)?;
+        // Only a punch or a truncation makes a hole of data, and the eviction's tripwire notices a truncation.
+        let first = eviction.as_ref().filter(|_| !habits.punches).map_or(0, |it| it.end.0);
+        let data = clear_holes(&mut self.content, &file, first)?;
         // The kernel caches pages in groups. A truncation or a new hole in a group can remove all of it from the cache.
         let eviction = eviction.filter(|_| metadata.len() >= length && self.content.size() == size);
-        let cache = (trusts_cache && pages >= SMALL_FILE).then(|| PageCache::of(&file)).flatten();
+        let cache = (!habits.bypasses_cache && pages >= SMALL_FILE).then(|| PageCache::of(&file)).flatten();
         let used = cache
             .zip(eviction)
             .and_then(|(cache, mut it)| Some((it.used_pages(&file, cache, &data, pages - 1)?, Some(it))));
-        let (ranges, eviction) = used.unwrap_or((data, None));
+        let (ranges, eviction) = match used {
+            Some(used) => used,
+            None if first == 0 => (data, None),
+            None => (clear_holes(&mut self.content, &file, 0)?, None),
+        };
         let purges = cache.and_then(|_| eviction.as_ref().map(|it| it.purges).or_else(cache_purges));
         // Read-ahead would bring more evicted pages back with each call.
         let mapping = eviction.as_ref().and_then(|_| Mapping::new(&file, metadata.len()));
@@ -153,14 +165,14 @@ impl Mirror {
 pub(super) fn read_over(older: &Content, inode: &Inode) -> io::Result<Content> {
     let (mut content, file) = (older.clone(), inode.open_to_read()?);
     content.set_length(older.length().min(inode.metadata()?.len()));
-    let data = clear_holes(&mut content, &file)?;
+    let data = clear_holes(&mut content, &file, 0)?;
     read_cached(&mut content, &file, None, &data, CAPACITY)?;
     Ok(content)
 }
 
-/// Clears the pages that are holes in the file. Returns the other pages.
-fn clear_holes(content: &mut Content, file: &File) -> io::Result<Vec<Range<u64>>> {
-    let (mut data, mut next) = (Vec::new(), 0);
+/// Clears the pages from `first` on that are holes in the file. Returns the other pages from there on.
+fn clear_holes(content: &mut Content, file: &File, first: u64) -> io::Result<Vec<Range<u64>>> {
+    let (mut data, mut next) = (Vec::new(), first);
     while let Some(bytes) = next_data(file, next * PAGE)?.filter(|bytes| bytes.start < content.length()) {
         content.clear(next..bytes.start / PAGE);
         next = bytes.end.min(content.length()).div_ceil(PAGE);
@@ -214,4 +226,27 @@ fn blocks(ranges: &[Range<u64>], size: u64) -> impl Iterator<Item = Range<u64>> 
 
 fn total(ranges: &[Range<u64>]) -> u64 {
     ranges.iter().map(|range| range.end - range.start).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each round fills one hole of a sparse file. `waste` counts the pages and the ranges that a reading has visited.
+    #[test]
+    fn the_effort_of_a_reading_follows_the_change_where_the_page_cache_is_known() {
+        let path = crate::resources::base().join(format!("mirror-{}", std::process::id()));
+        let file = File::create_new(&path).unwrap();
+        let inode = Inode::at(&path).unwrap().unwrap();
+        std::fs::remove_file(&path).unwrap();
+        (0..=1000).for_each(|nth| file.write_all_at(&[1; PAGE_BYTES], 4 * nth * PAGE).unwrap());
+        let (mut mirror, mut least) = (Mirror::default(), u64::MAX);
+        for page in (0..40).map(|nth| 100 * nth + 2) {
+            file.write_all_at(&[2], page * PAGE).unwrap();
+            let before = mirror.waste;
+            assert_eq!(mirror.read(&inode, CAPACITY, Habits::default()).unwrap().page(page)[0], 2);
+            least = least.min(mirror.waste.checked_sub(before).filter(|effort| *effort > 0).unwrap_or(u64::MAX));
+        }
+        assert_eq!(least < 1000, PageCache::of(&file).is_some(), "{least}");
+    }
 }

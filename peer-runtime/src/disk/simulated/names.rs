@@ -112,6 +112,10 @@ impl Names {
         }
     }
 
+    pub(super) fn has_link_inside(&mut self, inode: &Inode) -> io::Result<bool> {
+        Ok(!self.finder.links(inode)?.is_empty())
+    }
+
     pub(super) fn has_link_outside(&mut self, inode: &Inode) -> io::Result<bool> {
         let count = live::link_count(inode)?;
         Ok(inode.kind.is_file() && count > 1 && self.finder.links(inode)?.len() < count)

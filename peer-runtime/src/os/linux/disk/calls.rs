@@ -50,6 +50,16 @@ const CACHE_BYPASSES: &[Rule] = &[
     Rule::any_bit(libc::SYS_preadv2, 5, DONT_CACHE),
 ];
 
+/// The system calls that turn data into a hole.
+const PUNCHES: &[Rule] = &[
+    Rule::any_bit(libc::SYS_fallocate, 1, libc::FALLOC_FL_PUNCH_HOLE as u32),
+    Rule::always(libc::SYS_madvise).when(2, libc::MADV_REMOVE as u32),
+];
+
+/// The system call that moves data to other offsets of its file.
+const SHIFT: Rule =
+    Rule::any_bit(libc::SYS_fallocate, 1, (libc::FALLOC_FL_COLLAPSE_RANGE | libc::FALLOC_FL_INSERT_RANGE) as u32);
+
 // The system call numbers that some versions of the libc crate lack for aarch64.
 const FADVISE: c_long = if cfg!(target_arch = "x86_64") { 221 } else { 223 };
 const SYNC_FILE_RANGE: c_long = if cfg!(target_arch = "x86_64") { 277 } else { 84 };
@@ -82,6 +92,10 @@ pub(crate) enum Effect {
     SyncRange(Inode),
     /// From now on, a changed page of this file may be missing from the page cache. `None` stands for any file.
     BypassCache(Option<Inode>),
+    /// From now on, data of this file may turn into holes. `None` stands for any file.
+    Punch(Option<Inode>),
+    /// Moves data of this file to other offsets.
+    Shift(Inode),
     /// Writes to this file may become durable without a separate sync call, as with `O_SYNC`.
     WriteThrough(Inode),
     /// Creates a new file whose writes may be durable without a separate sync call.
@@ -100,17 +114,20 @@ impl Effect {
 
 pub(crate) fn filter(with_writes: bool) -> Filter {
     let writes = WRITES.map(Rule::always);
-    Filter::new(&[SYNCS, CACHE_BYPASSES, if with_writes { &writes } else { &[] }].concat())
+    Filter::new(&[SYNCS, CACHE_BYPASSES, PUNCHES, if with_writes { &writes } else { &[] }].concat())
 }
 
 /// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.
 pub(crate) fn is_plain_write(notification @ Notification { call, args, .. }: &Notification) -> bool {
     let syncs = *call == Some(libc::SYS_pwritev2) && args[5] as u32 & SYNC_WRITE != 0;
-    !syncs && call.is_some_and(|call| WRITES.contains(&call)) && !bypasses_cache(notification)
+    !syncs
+        && call.is_some_and(|call| WRITES.contains(&call))
+        && !is_among(CACHE_BYPASSES, notification)
+        && !is_among(PUNCHES, notification)
 }
 
-fn bypasses_cache(notification: &Notification) -> bool {
-    CACHE_BYPASSES.iter().any(|rule| rule.matches(notification))
+fn is_among(rules: &[Rule], notification: &Notification) -> bool {
+    rules.iter().any(|rule| rule.matches(notification))
 }
 
 /// Returns the file of an `fsync` or `fdatasync`, and its current length. This takes only one system call.
@@ -152,7 +169,10 @@ pub(crate) fn effects(notification: &Notification) -> io::Result<Vec<Effect>> {
     let has_descriptor =
         matches!(call, libc::SYS_fcntl | FADVISE | libc::SYS_fallocate | libc::SYS_pwritev2 | libc::SYS_preadv2);
     let file = || Some(caller.file(notification.args[0]).ok().filter(|_| has_descriptor)??.inode);
-    Ok(bypasses_cache(notification).then(|| Effect::BypassCache(file())).into_iter().chain(effects).collect())
+    let bypass = is_among(CACHE_BYPASSES, notification).then(|| Effect::BypassCache(file()));
+    let punch = is_among(PUNCHES, notification).then(|| Effect::Punch(file()));
+    let shift = SHIFT.matches(notification).then(file).flatten().map(Effect::Shift);
+    Ok([bypass, punch, shift].into_iter().flatten().chain(effects).collect())
 }
 
 fn decode(caller: &Caller, call: c_long, args: [u64; 6]) -> io::Result<Vec<Effect>> {
