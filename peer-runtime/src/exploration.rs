@@ -14,6 +14,7 @@ pub(crate) mod saved;
 mod search;
 mod shrink;
 mod state;
+mod strays;
 
 pub use acks::Acks;
 pub use builder::Exploration;

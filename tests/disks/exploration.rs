@@ -166,7 +166,33 @@ async fn an_exploration_that_tests_nothing_fails() {
     says(explore_script("sync .", only_at_the_end).await.unwrap_err(), &["no crash state of any sync"]);
     says(explore(true, "", |it| it.budget(Duration::ZERO)).await.unwrap_err(), &["raise `budget`"]);
     says(explore(true, "", |it| it.parallel(0)).await.unwrap_err(), &["`parallel`"]);
-    says(explore_script("sync .", async |_| Err("no".into())).await.unwrap_err(), &["or the check is wrong"]);
+}
+
+#[peer_test]
+async fn the_hint_for_a_failure_of_the_first_check_depends_on_its_use_of_the_state() {
+    let unused = explore_script("sync .", async |_| Err("no".into())).await.unwrap_err();
+    says(unused, &["or the check is wrong", "the check must use `state.start()`"]);
+    let reads = async |state: CrashState<()>| Ok(fs::read(state.directory().join("none")).map(drop)?);
+    let used = explore_script("sync .", reads).await.unwrap_err().to_string();
+    assert!(used.contains("or the check is wrong") && !used.contains("the check must use"), "{used}");
+}
+
+#[peer_test]
+async fn the_losses_of_a_replaced_file_are_told_from_those_of_its_successor() -> peer::Result {
+    let shell = after("put a 1; sync .; put b 2; sync b; mv b a").await;
+    let check = async |state: CrashState<()>| {
+        assert_ne!(list(state.directory()), "a= b=2");
+        Ok(())
+    };
+    let workload = async |_| {
+        shell::run(&shell, "sync .").await;
+        Ok(())
+    };
+    says(
+        Exploration::new(&shell).run(workload, check).await.unwrap_err(),
+        &[r#"the old "a" lost"#, r#"lost the rename of "b" to "a""#],
+    );
+    Ok(())
 }
 
 #[peer_test]
@@ -352,6 +378,27 @@ async fn skips_a_state() -> peer::Result {
 #[peer_test]
 async fn a_pass_with_skipped_states_says_so() {
     run(&mut driven!("skips_a_state")).passed().says(&["skipped crash states: 1, syncs without any check: 1"]);
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn writes_outside() -> peer::Result {
+    fs::write(priv_dir()?.join("config"), "1")?;
+    let other = after("true").await;
+    let shell = after("true").await;
+    let workload = async |acks: Acks<()>| {
+        shell::run(&other, "put a 1").await;
+        shell::run(&shell, "put a 1; sync a; mkdir ../store; put ../store/log 1").await;
+        acks.record(());
+        Ok(())
+    };
+    let check = async |state: CrashState<()>| Ok(state.start().await.map(drop)?);
+    Exploration::new(&shell).run(workload, check).await.map(drop)
+}
+
+#[peer_test]
+async fn a_pass_names_a_file_that_the_workload_wrote_outside() {
+    run(&mut driven!("writes_outside")).passed().says(&[r#"/store/log", because that file changed outside"#]);
 }
 
 #[peer_test]

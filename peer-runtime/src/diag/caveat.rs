@@ -40,6 +40,8 @@ pub(crate) enum Doubt {
     NoTear(String),
     /// The workload of an exploration recorded no acknowledgement.
     NothingAcknowledged,
+    /// This file in the test's directory changed during the workload of an exploration, and is on no disk.
+    StrayFile(PathBuf),
     /// The caveat of one recovery check of an exploration.
     InCheck(String),
     /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
@@ -114,6 +116,11 @@ impl fmt::Display for Doubt {
             Self::StatesSkipped { states, whole_syncs } => {
                 write!(f, "the exploration is incomplete; skipped crash states: {states}, syncs without any check: {whole_syncs}")
             }
+            Self::StrayFile(path) => write!(
+                f,
+                "the exploration did not test {path:?}, because that file changed outside the node's directory; if the \
+                 store writes it, give the store a relative path"
+            ),
             Self::InCheck(caveat) => write!(f, "in a check of the exploration, {caveat}"),
             Self::NothingAcknowledged => f.write_str(
                 "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",

@@ -155,7 +155,7 @@ impl Exploration {
             let coverage = if let Some(saved) = replayed {
                 run.replay(saved, check).await
             } else {
-                let session = Session::begin(&run.node).await.map_err(failure)?;
+                let session = Session::begin(&run.test, &run.node).await.map_err(failure)?;
                 workload(Acks::new(session.log.clone())).await?;
                 run.explore(session, check).await
             };
@@ -231,6 +231,7 @@ impl Run {
                 check,
                 timeout: self.timeout,
                 passed_on: Default::default(),
+                has_used_a_state: Default::default(),
             },
             hidden,
         ))

@@ -41,6 +41,7 @@ pub(super) struct Checker<'a> {
     pub(super) check: Check<'a>,
     pub(super) timeout: Duration,
     pub(super) passed_on: PassedOn,
+    pub(super) has_used_a_state: Cell<bool>,
 }
 
 /// What the test has already received from a check. Thousands of checks would repeat the same lines.
@@ -108,8 +109,9 @@ impl Checker<'_> {
             (None, Some(Ok(()))) => panic(),
             (None, None) => panic().or(Some(Finding::Hung(self.timeout))),
         };
-        let passed = if site.is_used.load(Ordering::Relaxed) { Checked::Passed } else { Checked::Unused };
-        Ok(finding.map_or(passed, Checked::Failed))
+        let is_used = site.is_used.load(Ordering::Relaxed);
+        self.has_used_a_state.set(self.has_used_a_state.get() || is_used);
+        Ok(finding.map_or(if is_used { Checked::Passed } else { Checked::Unused }, Checked::Failed))
     }
 }
 

@@ -46,7 +46,7 @@ impl Finding {
         is_taken
     }
 
-    fn is_timeout(&self) -> bool {
+    pub(super) fn is_timeout(&self) -> bool {
         match self {
             Self::Returned(failure) => failure.error().downcast_ref().is_some_and(Error::is_timeout),
             finding => matches!(finding, Self::Hung(_)),

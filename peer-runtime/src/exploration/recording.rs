@@ -7,13 +7,15 @@ use peer_base::util::name::random_name;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::finding::{error, io_error};
+use super::strays::Strays;
 use crate::api::options::Crashes;
 use crate::api::verdict::{Observation, Verdict};
+use crate::diag::caveat::Doubt;
 use crate::disk::Device;
 use crate::disk::crash::Recording;
 use crate::disk::words::RANGE_SYNC;
 use crate::origin::Peer;
-use crate::scope;
+use crate::scope::{self, Scope};
 
 /// The name of the operation in the node's console.
 pub(super) const OPERATION: &str = "Exploration::run";
@@ -24,13 +26,15 @@ pub(super) struct Session<'a> {
     device: Device,
     /// The log of acknowledgements.
     pub(super) log: PathBuf,
+    test: &'a Scope,
+    strays: Strays,
 }
 
 impl<'a> Session<'a> {
-    pub(super) async fn begin(node: &'a Peer) -> Result<Self, Error> {
+    pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
         let (device, log) = (node.disk().device(OPERATION)?.clone(), scope::priv_dir()?.join(random_name("acks")));
         let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
-        let session = Self { node, device, log };
+        let session = Self { node, device, strays: Strays::list(test, &log), log, test };
         session.device.record(file).await.map_err(io_error("record the workload"))?;
         Ok(session)
     }
@@ -49,6 +53,9 @@ impl<'a> Session<'a> {
         if recording.syncs == 0 {
             let what = "the node made no sync in its directory during the workload, so there is no sync to crash at";
             return Err(error(ErrorKind::Returned, what).on(self.node.node()).hint(why_no_sync(&recording)));
+        }
+        if let Some(path) = Strays::list(self.test, &self.log).first_changed(&self.strays) {
+            self.test.caveats().raise(Doubt::StrayFile(path));
         }
         Ok((recording, fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?))
     }

@@ -63,9 +63,10 @@ impl Search<'_> {
         };
         match self.find(&plan, &mut coverage).await? {
             Some(bad) => Err(self.explain(bad, &coverage).await?),
-            None if coverage.reached == 0 => {
-                Err(error(ErrorKind::Returned, format!("no crash state of any sync was checked: {coverage}")))
-            }
+            None if coverage.reached == 0 => Err(error(
+                ErrorKind::Returned,
+                format!("no crash state of any sync was checked, at most the end of the workload: {coverage}"),
+            )),
             None => {
                 if coverage.skipped() > 0 {
                     let doubt =
@@ -138,15 +139,24 @@ impl Search<'_> {
                     .to_owned(),
             ),
         }
-        if coverage.ran == 1 {
-            let hint = "the check must use `state.start()` or `state.directory()`; the workload's node and its directory \
-                are not available to it";
-            remarks.push(hint.to_owned());
-        }
+        remarks.extend(self.first_check_hint(&finding).filter(|_| coverage.ran == 1).map(str::to_owned));
         remarks.extend((!is_shrunk).then(|| "shrinking stopped early, so fewer losses may also fail".to_owned()));
         remarks.push(format!("{} with seed {}", coverage.progress(), self.settings.seed));
         remarks.extend(self.keep_files(self.state(point, &losses)).await.err().map(|error| error.to_string()));
         Ok(finding.report(&description, &remarks))
+    }
+
+    /// The first state has lost nothing, so its failure often comes from a mistake in the check.
+    fn first_check_hint(&self, finding: &Finding) -> Option<&'static str> {
+        if !self.checker.has_used_a_state.get() {
+            return Some(
+                "the check must use `state.start()` or `state.directory()`; the workload's node and its directory are \
+                 not available to it",
+            );
+        }
+        let hint = "if the store or the check uses the absolute path of the node's directory, set `parallel(1)`, and \
+            `state.start()` makes that path lead to the state";
+        (self.settings.parallel > 1 && !self.checker.original.is_serial() && !finding.is_timeout()).then_some(hint)
     }
 
     /// Adds a state to the bundle that the test leaves if it fails.

@@ -25,6 +25,8 @@ pub(crate) struct Account {
 #[derive(Clone, Debug)]
 struct FileAccount {
     path: PathBuf,
+    /// Whether the node has removed or replaced the file, so that its path may also name a newer file.
+    is_removed: bool,
     /// If the node has truncated the file to length 0: whether that truncation is lost.
     loses_emptying: Option<bool>,
     kept: Vec<u64>,
@@ -77,6 +79,7 @@ impl FileAccount {
         });
         Some(Self {
             path: versions.paths(losses).first()?.clone(),
+            is_removed: versions.written.paths.is_empty(),
             loses_emptying: versions
                 .before_emptying
                 .as_ref()
@@ -127,8 +130,9 @@ impl fmt::Display for Account {
 impl fmt::Display for FileAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, kept, lost, dropped, synced_length: old, written_length: new, length, .. } = self;
+        let file = if self.is_removed { format!("the old {path:?}") } else { format!("{path:?}") };
         if self.loses_emptying == Some(true) {
-            return write!(f, "{path:?} lost its truncation to 0 bytes, and all later writes");
+            return write!(f, "{file} lost its truncation to 0 bytes, and all later writes");
         }
         let change = format!("its {} from {old} to {new} bytes", if new < old { "truncation" } else { "growth" });
         let resize = match (length == old, length == new) {
@@ -145,6 +149,6 @@ impl fmt::Display for FileAccount {
             resize,
             (self.has_range_sync && self.has_loss()).then(|| RANGE_SYNC.to_owned()),
         ];
-        write!(f, "{path:?} {}", Vec::from_iter(parts.into_iter().flatten()).join("; "))
+        write!(f, "{file} {}", Vec::from_iter(parts.into_iter().flatten()).join("; "))
     }
 }

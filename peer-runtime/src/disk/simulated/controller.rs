@@ -138,7 +138,7 @@ impl Controller {
             self.fail(error);
         }
         if drops_pages && self.image.contents.misses_rewrites() {
-            let text = "a dropped page stays dropped even if the node writes the same bytes again: the simulated disk \
+            let text = "a dropped page stays dropped even if the node overwrites it with the same bytes: the simulated disk \
                 sees such a write only on ext4 with Linux 6.5";
             self.faults.remark(Remark::Rewrites, text);
         }

@@ -105,7 +105,8 @@ pub(super) fn run(
         outcome.note_tracing();
         #[cfg(feature = "faults")]
         if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.problem, scope.progress().finish()) {
-            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking";
+            let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; a check that \
+                blocks its thread cannot time out, and needs `spawn_blocking`";
             outcome.comments.push(format!("an exploration was still running ({progress}); {hint}"));
         }
     }
