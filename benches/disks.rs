@@ -4,6 +4,7 @@
 #![allow(missing_docs, reason = "a benchmark")]
 
 use std::fs::{self, File};
+use std::os::unix::fs::FileExt;
 use std::time::Instant;
 
 use peer::UNLIMITED;
@@ -22,10 +23,11 @@ async fn main() -> peer::Result {
         return std::future::pending().await;
     }
     let mut table = Table::new();
-    for part in parts::chosen(&["commits", "names", "states"]).map_err(|error| error.to_string())? {
+    for part in parts::chosen(&["commits", "names", "holes", "states"]).map_err(|error| error.to_string())? {
         match part {
             "commits" => commits(&mut table).await?,
             "names" => names(&mut table).await?,
+            "holes" => holes(&mut table).await?,
             _ => states(&mut table).await?,
         }
     }
@@ -89,6 +91,27 @@ async fn names(table: &mut Table) -> peer::Result {
         smaller[0] = Some(table.figure(format!("create and sync {files} files"), created, "ms", smaller[0]));
         smaller[1] = Some(table.figure(format!("one sync of {files} hard links"), linked, "ms", smaller[1]));
         // This fails if the disk has lost track of the node.
+        node.power_off().await?;
+    }
+    Ok(())
+}
+
+/// Each commit splits one more hole of a sparse file.
+#[remote]
+fn fill_holes(commits: u64) -> peer::Result {
+    let file = File::create("sparse")?;
+    file.set_len(1 << 30)?;
+    let commit = |n| file.write_all_at(b"x", n * 7919 % 65_536 * 16_384).and_then(|()| file.sync_data());
+    Ok((0..commits).try_for_each(commit)?)
+}
+
+async fn holes(table: &mut Table) -> peer::Result {
+    let mut fewer = None;
+    for commits in [1000, 10_000] {
+        let (node, began) = (ct_peer!({ disk: true }).await?, Instant::now());
+        node.call(fill_holes, (commits,)).timeout(UNLIMITED).await?;
+        let took = began.elapsed().as_secs_f64() * 1e3;
+        fewer = Some(table.figure(format!("{commits} commits into holes"), took, "ms", fewer));
         node.power_off().await?;
     }
     Ok(())

@@ -165,6 +165,8 @@ int main(int count, char **arguments) {
     else if (is("spliced")) truncate_spliced(fd);
     else if (is("DONTNEED")) evict(fd);
     else if (is("MADV_REMOVE")) return madvise(mmap(NULL, 8192, PROT_WRITE, MAP_SHARED, fd, 8192), 8192, MADV_REMOVE);
+    else if (is("COLLAPSE_RANGE")) return fallocate(fd, FALLOC_FL_COLLAPSE_RANGE, 0, 4096);
+    else if (is("INSERT_RANGE")) return fallocate(fd, FALLOC_FL_INSERT_RANGE, 0, 4096);
     else if (is("cachestat")) return !has_cachestat_on_ext4(fd);
     else if (is("timer")) sync_under_a_timer(fd);
     else if (is("O_PATH")) assert(put(fd) && fsync(open("a", O_PATH)) < 0 && errno == EBADF && fsync(999) < 0);

@@ -64,9 +64,10 @@ async fn data_that_is_durable_without_a_sync_is_not_torn() -> peer::Result {
 
 #[peer_test]
 async fn a_file_with_shifted_data_is_not_mixed_with_its_synced_pages() -> peer::Result {
-    for (seed, mode) in (0..12).zip(["collapse", "insert"].into_iter().cycle()) {
+    let calls = crate::calls::script();
+    for (seed, mode) in (0..12).zip(["COLLAPSE_RANGE", "INSERT_RANGE"].into_iter().cycle()) {
         // Not every file system can shift data.
-        let shell = after(&format!("seq 4000 >a; sync a; fallocate --{mode}-range -o 0 -l 4K a || true")).await;
+        let shell = after(&format!("seq 4000 >a; sync a; {calls} {mode} || true")).await;
         let written = list(&shell.priv_dir()?);
         shell.disk().tear(seed).await?;
         let loss = shell.power_off().await?;
