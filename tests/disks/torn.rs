@@ -63,15 +63,24 @@ async fn data_that_is_durable_without_a_sync_is_not_torn() -> peer::Result {
 }
 
 #[peer_test]
-async fn a_file_with_shifted_data_is_not_mixed_with_its_synced_pages() -> peer::Result {
+async fn a_file_with_shifted_data_is_kept_or_lost_as_a_whole() -> peer::Result {
     let calls = crate::calls::script();
-    for (seed, mode) in (0..12).zip(["COLLAPSE_RANGE", "INSERT_RANGE"].into_iter().cycle()) {
-        // Not every file system can shift data.
-        let shell = after(&format!("seq 4000 >a; sync a; {calls} {mode} || true")).await;
-        let written = list(&shell.priv_dir()?);
-        shell.disk().tear(seed).await?;
-        let loss = shell.power_off().await?;
-        assert!(list(&shell.priv_dir()?) == written, "{mode}: {loss}");
+    for mode in ["COLLAPSE_RANGE", "INSERT_RANGE"] {
+        let mut seen = BTreeSet::new();
+        for seed in 0..8 {
+            let shell = after("seq 4000 >a; sync a").await;
+            let synced = list(&shell.priv_dir()?);
+            // Not every file system can shift data.
+            crate::shell::run(&shell, &format!("{calls} {mode} || true; put a end")).await;
+            let written = list(&shell.priv_dir()?);
+            shell.disk().tear(seed).await?;
+            let loss = shell.power_off().await?;
+            let left = list(&shell.priv_dir()?);
+            assert!(left == written || left == synced, "{mode}: {loss}");
+            says(&loss, &[if left == written { "kept the shift of its data" } else { "lost the shift of its data" }]);
+            seen.insert(left);
+        }
+        assert_eq!(seen.len(), 2, "{mode}");
     }
     Ok(())
 }

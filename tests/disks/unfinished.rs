@@ -126,6 +126,22 @@ async fn a_truncation_discards_dropped_pages_and_old_blocks() -> peer::Result {
     Ok(())
 }
 
+#[peer_test]
+async fn a_failed_sync_drops_no_synced_data_that_was_shifted() -> peer::Result {
+    let calls = crate::calls::script();
+    for mode in ["COLLAPSE_RANGE", "INSERT_RANGE"] {
+        // Not every file system can shift data.
+        let shell = after(&format!("seq 4000 >a; sync a; {calls} {mode} || true")).await;
+        let written = crate::shell::list(&shell.priv_dir()?);
+        shell.disk().fail_syncs_and_drop_pages().await?;
+        says(attempt(&shell, "sync a").await.unwrap_err(), &["Input/output error"]);
+        shell.disk().heal().await?;
+        run(&shell, "sync a").await;
+        assert!(survivors(&shell).await == written, "{mode}");
+    }
+    Ok(())
+}
+
 /// Overwrites the last byte of a large file as soon as another thread has entered its sync.
 #[remote]
 fn write_into_a_sync() -> peer::Result {

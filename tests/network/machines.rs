@@ -28,8 +28,14 @@ pub(crate) async fn origin_after(setup: &str, wrapper: &str) -> peer::Result<Pee
 /// Changes an IPv4 setting in the namespace of a node.
 fn set(node: &Peer, name: &str, value: &str) {
     require_root();
-    let (pid, script) = (node.os_pid().unwrap().to_string(), format!("echo {value} >/proc/sys/net/ipv4/{name}"));
-    run(command(installed("nsenter", "util-linux")).args(["--net", "--target", &pid, "sh", "-c", &script])).passed();
+    let (pid, path) = (node.os_pid().unwrap().to_string(), format!("/proc/sys/net/ipv4/{name}"));
+    let inside = |script: String| {
+        run(command(installed("nsenter", "util-linux")).args(["--net", "--target", &pid, "sh", "-c", &script]))
+    };
+    if inside(format!("[ -e {path} ] || echo missing")).passed().stdout.contains("missing") {
+        skip(format!("this kernel has no `{name}` for each network namespace"));
+    }
+    inside(format!("echo {value} >{path}")).passed();
 }
 
 #[remote]

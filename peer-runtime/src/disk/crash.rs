@@ -14,5 +14,5 @@ pub(crate) use account::Account;
 pub(crate) use content::{Content, PAGE, PAGE_BYTES};
 pub(crate) use recipe::Recipe;
 pub(crate) use recording::{CrashPoint, Recording, SyncCall};
-pub(crate) use snapshot::{Loss, Snapshot, Version, Versions};
+pub(crate) use snapshot::{Loss, Reshaping, Snapshot, Version, Versions};
 pub(crate) use state::{Attributes, DiskState, Kind};

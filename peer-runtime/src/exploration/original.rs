@@ -9,7 +9,6 @@ use std::{fs, io};
 use peer_base::util::name::random_name;
 
 use crate::api::options::{EnvValue, StartOptions};
-use crate::resources;
 
 pub(super) struct Original {
     options: StartOptions,
@@ -53,8 +52,7 @@ impl Original {
             return Ok(StartOptions { network: None, ..self.options.clone() });
         }
         self.is_serial.store(true, Ordering::Relaxed);
-        // The path has the link to an earlier state, or an empty directory that `Peer::priv_dir` has made.
-        resources::remove(&self.directory)?;
+        vacate(&self.directory)?;
         symlink(state, &self.directory).map(|()| self.options.clone())
     }
 }
@@ -62,7 +60,18 @@ impl Original {
 impl Drop for Hidden {
     fn drop(&mut self) {
         // After an error, the files stay in the test's directory under their other name.
-        let _ = resources::remove(&self.directory).and_then(|()| fs::rename(&self.aside, &self.directory));
+        let _ = vacate(&self.directory).and_then(|()| fs::rename(&self.aside, &self.directory));
+    }
+}
+
+/// Frees the path of the hidden directory. It may have the link to a state, or an empty directory that `Peer::priv_dir`
+/// has made. A directory with files is an error: it may be the original one, which is back in its place.
+fn vacate(path: &Path) -> io::Result<()> {
+    match path.symlink_metadata() {
+        Ok(metadata) if metadata.is_dir() => fs::remove_dir(path),
+        Ok(_) => fs::remove_file(path),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        Err(error) => Err(error),
     }
 }
 

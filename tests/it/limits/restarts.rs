@@ -135,7 +135,7 @@ async fn start_and_stop(name: String) -> Result<(), String> {
 
 #[test]
 fn a_name_is_free_for_all_processes_when_stop_returns() {
-    run(&mut driven!("driven_stops")).passed();
+    run(&mut driven!("driven_stops", unhurried)).passed();
 }
 
 /// It starts 200 nodes beside two threads that spawn without pause, which takes over a minute on a busy machine.
@@ -164,7 +164,7 @@ async fn driven_stops(nodes: Nodes) -> peer::Result {
 
 #[test]
 fn a_restart_under_the_same_name_works_at_once() {
-    print!("{}", run(&mut driven!("driven_restarts")).passed().stdout);
+    print!("{}", run(&mut driven!("driven_restarts", unhurried)).passed().stdout);
 }
 
 #[peer_test(timetrap = "off")]

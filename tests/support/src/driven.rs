@@ -3,16 +3,21 @@
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::process::{command, run};
+use crate::process::{command, run, without_harness};
 
 /// A command that runs an ignored test of the calling module in its own process and shows its output.
 ///
 /// Needed by tests that change state of the whole process, count its children or descriptors, or kill its keeper: other
 /// tests run concurrently in this process.
+///
+/// The process has the time limit of [`command`]. With `unhurried` as second argument, it has only that of [`run`].
 #[macro_export]
 macro_rules! driven {
     ($test:expr) => {
         $crate::driven(&$crate::test_name(module_path!(), &$test))
+    };
+    ($test:expr, unhurried) => {
+        $crate::driven_unhurried(&$crate::test_name(module_path!(), &$test))
     };
 }
 
@@ -26,12 +31,22 @@ pub fn test_name(module: &str, test: &str) -> String {
 
 /// The command of [`driven!`], for a test with its full name. Panics if there is no such test: a run of no tests passes.
 pub fn driven(test: &str) -> Command {
+    select(command(std::env::current_exe().unwrap()), test)
+}
+
+/// Like [`driven()`], for a test that may take minutes on a busy machine.
+pub fn driven_unhurried(test: &str) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    without_harness(&mut command);
+    select(command, test)
+}
+
+fn select(mut tests: Command, test: &str) -> Command {
     static IGNORED: LazyLock<String> =
         LazyLock::new(|| run(command(std::env::current_exe().unwrap()).args(["--list", "--ignored"])).passed().stdout);
     assert!(IGNORED.lines().any(|line| line.strip_suffix(": test") == Some(test)), "no ignored test is named `{test}`");
-    let mut command = command(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", test, "--nocapture", "--test-threads=1"]);
-    command
+    tests.args(["--ignored", "--exact", test, "--nocapture", "--test-threads=1"]);
+    tests
 }
 
 /// The value of an environment variable that the driving test sets.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::snapshot::{Loss, Snapshot, Versions};
+use super::snapshot::{Loss, Reshaping, Snapshot, Versions};
 use crate::disk::words::{RANGE_SYNC, pages};
 
 /// The maximum number of files, and of name changes, that the text lists.
@@ -27,8 +27,8 @@ struct FileAccount {
     path: PathBuf,
     /// Whether the node has removed or replaced the file, so that its path may also name a newer file.
     is_removed: bool,
-    /// If the node has truncated the file to length 0: whether that truncation is lost.
-    loses_emptying: Option<bool>,
+    reshaping: Option<Reshaping>,
+    loses_reshaping: bool,
     kept: Vec<u64>,
     lost: Vec<u64>,
     dropped: Vec<u64>,
@@ -80,10 +80,8 @@ impl FileAccount {
         Some(Self {
             path: versions.paths(losses).first()?.clone(),
             is_removed: versions.written.paths.is_empty(),
-            loses_emptying: versions
-                .before_emptying
-                .as_ref()
-                .map(|_| losses.binary_search(&Loss::Emptying { file }).is_ok()),
+            reshaping: versions.reshaped.as_ref().map(|(reshaping, _)| *reshaping),
+            loses_reshaping: losses.binary_search(&Loss::Reshaping { file }).is_ok(),
             kept,
             lost,
             dropped: versions.dropped_pages.clone(),
@@ -95,10 +93,7 @@ impl FileAccount {
     }
 
     fn has_loss(&self) -> bool {
-        self.loses_emptying == Some(true)
-            || !self.lost.is_empty()
-            || !self.dropped.is_empty()
-            || self.length != self.written_length
+        self.loses_reshaping || !self.lost.is_empty() || !self.dropped.is_empty() || self.length != self.written_length
     }
 }
 
@@ -131,9 +126,17 @@ impl fmt::Display for FileAccount {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, kept, lost, dropped, synced_length: old, written_length: new, length, .. } = self;
         let file = if self.is_removed { format!("the old {path:?}") } else { format!("{path:?}") };
-        if self.loses_emptying == Some(true) {
-            return write!(f, "{file} lost its truncation to 0 bytes, and all later writes");
-        }
+        let kept_reshaping = match (self.reshaping, self.loses_reshaping) {
+            (None, _) => None,
+            (Some(Reshaping::Emptying), false) => Some("kept its truncation to 0 bytes"),
+            (Some(Reshaping::Shift), false) => Some("kept the shift of its data, and all unsynced writes"),
+            (Some(Reshaping::Emptying), true) => {
+                return write!(f, "{file} lost its truncation to 0 bytes, and all later writes");
+            }
+            (Some(Reshaping::Shift), true) => {
+                return write!(f, "{file} lost the shift of its data, and all unsynced writes");
+            }
+        };
         let change = format!("its {} from {old} to {new} bytes", if new < old { "truncation" } else { "growth" });
         let resize = match (length == old, length == new) {
             (true, true) => None,
@@ -142,7 +145,7 @@ impl fmt::Display for FileAccount {
             (false, false) => Some(format!("ends at byte {length}, in the middle of {change}")),
         };
         let parts = [
-            self.loses_emptying.map(|_| "kept its truncation to 0 bytes".to_owned()),
+            kept_reshaping.map(str::to_owned),
             (!dropped.is_empty()).then(|| format!("lost {} in a failed sync", pages(dropped))),
             (!lost.is_empty()).then(|| format!("lost {}", pages(lost))),
             (!kept.is_empty()).then(|| format!("kept {}", pages(kept))),

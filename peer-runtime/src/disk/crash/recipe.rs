@@ -34,7 +34,7 @@ impl Recipe {
             Self::Kinds { names, lengths, pages } => {
                 let is_lost = |loss: &Loss| match loss {
                     Loss::Names => names,
-                    Loss::Emptying { .. } => lengths && pages,
+                    Loss::Reshaping { .. } => lengths && pages,
                     Loss::Length { .. } => lengths,
                     Loss::Page { .. } => pages,
                 };
@@ -48,7 +48,7 @@ impl Recipe {
     /// Returns up to `limit` recipes for different states. The two whole states come first. Then each kind of change
     /// is lost or kept as a whole, and then the loss of a single change alternates with a seeded tear.
     pub(crate) fn plan(snapshot: &Snapshot, seed: u64, limit: usize) -> Vec<Self> {
-        let has_lengths = snapshot.changed().any(|(_, it)| it.has_unsynced_length() || it.before_emptying.is_some());
+        let has_lengths = snapshot.changed().any(|(_, it)| it.has_unsynced_length() || it.reshaped.is_some());
         let kinds = [0b111, 0b000, 0b010, 0b011, 0b001, 0b100, 0b110, 0b101].map(|lost| Self::Kinds {
             names: lost & 0b100 != 0 && snapshot.has_unsynced_names,
             lengths: lost & 0b010 != 0 && has_lengths,
@@ -92,8 +92,8 @@ impl Dice {
         let loses_names = self.below(2) == 0 && snapshot.has_unsynced_names;
         let mut losses = Vec::from_iter(loses_names.then_some(Loss::Names));
         for (file, versions) in snapshot.changed() {
-            if versions.before_emptying.is_some() && self.below(4) == 0 {
-                losses.push(Loss::Emptying { file });
+            if versions.reshaped.is_some() && self.below(4) == 0 {
+                losses.push(Loss::Reshaping { file });
             }
             if versions.has_unsynced_length() && self.below(2) == 0 {
                 let boundaries = versions.append_boundaries();

@@ -14,11 +14,22 @@ pub(crate) struct Version {
     pub(crate) content: Content,
 }
 
+/// A change after which the pages of a file no longer correspond to its synced pages. No real disk has a mixture of
+/// both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reshaping {
+    /// A truncation to length 0.
+    Emptying,
+    /// A move of data to other offsets, as by `FALLOC_FL_COLLAPSE_RANGE`.
+    Shift,
+}
+
 /// One file as the node has synced it, and as the node has written it.
 pub(crate) struct Versions {
     attributes: Attributes,
-    /// The synced content, if the node has truncated the file to length 0 since. `synced` is then empty.
-    pub(super) before_emptying: Option<Content>,
+    /// How the node has reshaped the file since its sync, and the synced content. `synced` then has the least that a
+    /// power loss leaves if it keeps the reshaping.
+    pub(super) reshaped: Option<(Reshaping, Content)>,
     pub(super) synced: Version,
     pub(crate) written: Version,
     pub(super) unsynced_pages: Vec<u64>,
@@ -42,8 +53,8 @@ pub(crate) enum Loss {
     /// All unsynced creations, renames and removals. File systems save these in order, and a snapshot does not know
     /// that order. So keeping only some of them could give a state that no real disk has.
     Names,
-    /// A truncation to length 0, and all later changes of the file.
-    Emptying { file: usize },
+    /// A [`Reshaping`], and all other unsynced changes of the file.
+    Reshaping { file: usize },
     /// The file has this length instead of its written length.
     Length { file: usize, length: u64 },
     /// The page has its synced bytes, or zeros if it was never synced.
@@ -51,18 +62,22 @@ pub(crate) enum Loss {
 }
 
 impl Versions {
-    pub(crate) fn new(attributes: Attributes, mut synced: Version, written: Version, was_emptied: bool) -> Self {
-        let before_emptying = (was_emptied && synced.content.length() > 0).then(|| std::mem::take(&mut synced.content));
+    pub(crate) fn new(
+        attributes: Attributes,
+        mut synced: Version,
+        written: Version,
+        reshaping: Option<Reshaping>,
+    ) -> Self {
+        let reshaped = reshaping.filter(|_| synced.content.length() > 0).map(|reshaping| {
+            let after = match reshaping {
+                Reshaping::Emptying => Content::default(),
+                // It is not known which writes came before the shift, which has saved them.
+                Reshaping::Shift => written.content.clone(),
+            };
+            (reshaping, std::mem::replace(&mut synced.content, after))
+        });
         let unsynced_pages = written.content.changed_since(&synced.content);
-        Self {
-            attributes,
-            before_emptying,
-            synced,
-            written,
-            unsynced_pages,
-            has_range_sync: false,
-            dropped_pages: Vec::new(),
-        }
+        Self { attributes, reshaped, synced, written, unsynced_pages, has_range_sync: false, dropped_pages: Vec::new() }
     }
 
     pub(super) fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
@@ -70,7 +85,7 @@ impl Versions {
     }
 
     pub(super) fn has_unsynced_content(&self) -> bool {
-        self.before_emptying.is_some() || self.has_unsynced_length() || !self.unsynced_pages.is_empty()
+        self.reshaped.is_some() || self.has_unsynced_length() || !self.unsynced_pages.is_empty()
     }
 
     pub(super) fn has_unsynced_length(&self) -> bool {
@@ -103,13 +118,12 @@ impl Snapshot {
 
     /// Returns a loss for each unsynced change.
     pub(crate) fn unsynced(&self) -> impl Iterator<Item = Loss> {
-        let emptied =
-            self.changed().filter(|(_, it)| it.before_emptying.is_some()).map(|(file, _)| Loss::Emptying { file });
+        let reshaped = self.changed().filter(|(_, it)| it.reshaped.is_some()).map(|(file, _)| Loss::Reshaping { file });
         let resized = self.changed().filter(|(_, it)| it.has_unsynced_length());
         let lengths = resized.map(|(file, it)| Loss::Length { file, length: it.synced.content.length() });
         let pages =
             self.changed().flat_map(|(file, it)| it.unsynced_pages.iter().map(move |&page| Loss::Page { file, page }));
-        self.has_unsynced_names.then_some(Loss::Names).into_iter().chain(emptied).chain(lengths).chain(pages)
+        self.has_unsynced_names.then_some(Loss::Names).into_iter().chain(reshaped).chain(lengths).chain(pages)
     }
 
     pub(crate) fn unsynced_pages(&self) -> usize {
@@ -125,10 +139,10 @@ impl Snapshot {
     pub(crate) fn effective(&self, mut losses: Vec<Loss>) -> Vec<Loss> {
         losses.sort_unstable();
         let exists = |file: usize| !self.files[file].paths(&losses).is_empty();
-        let is_changed = |file: usize| exists(file) && losses.binary_search(&Loss::Emptying { file }).is_err();
+        let is_changed = |file: usize| exists(file) && losses.binary_search(&Loss::Reshaping { file }).is_err();
         let has_effect = |loss: &Loss| match *loss {
             Loss::Names => true,
-            Loss::Emptying { file } => exists(file),
+            Loss::Reshaping { file } => exists(file),
             Loss::Length { file, .. } => is_changed(file),
             Loss::Page { file, page } => is_changed(file) && self.is_change_visible(file, page, &losses),
         };
@@ -159,8 +173,8 @@ impl Snapshot {
 
     /// Returns the content of a file after the losses.
     pub(crate) fn content(&self, file: usize, losses: &[Loss]) -> Content {
-        let Versions { synced, written, unsynced_pages, before_emptying, .. } = &self.files[file];
-        if let Some(old) = before_emptying.as_ref().filter(|_| losses.binary_search(&Loss::Emptying { file }).is_ok()) {
+        let Versions { synced, written, unsynced_pages, reshaped, .. } = &self.files[file];
+        if let Some((_, old)) = reshaped.as_ref().filter(|_| losses.binary_search(&Loss::Reshaping { file }).is_ok()) {
             return old.clone();
         }
         let mut content = synced.content.clone();

@@ -19,7 +19,7 @@ fn version(path: &str, bytes: &[u8]) -> Version {
 /// Takes the synced and the written path and bytes. An empty path means that the file has no name.
 fn file(synced: (&str, &[u8]), written: (&str, &[u8])) -> Versions {
     let attributes = Attributes { kind: Kind::File, mode: 0o600, user: 0, group: 0, extended: Vec::new() };
-    Versions::new(attributes, version(synced.0, synced.1), version(written.0, written.1), false)
+    Versions::new(attributes, version(synced.0, synced.1), version(written.0, written.1), None)
 }
 
 fn changed(synced: &[u8], written: &[u8]) -> Snapshot {

@@ -9,12 +9,11 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
-use super::contents::Synced;
 use super::image::Image;
 use super::live;
 use super::mirror::CAPACITY;
 use super::names::Names;
-use crate::disk::crash::{Account, Attributes, Kind, Loss, Recipe, Snapshot, Version, Versions};
+use crate::disk::crash::{Account, Attributes, Kind, Loss, Recipe, Reshaping, Snapshot, Version, Versions};
 use crate::os::disk::{Inode, InodeId};
 
 /// How often names or contents are read in the search for two equal readings.
@@ -34,7 +33,7 @@ struct Found {
     inode: Inode,
     /// The synced and the written version.
     versions: [Version; 2],
-    was_emptied: bool,
+    reshaping: Option<Reshaping>,
 }
 
 /// Makes a seeded part of the unsynced changes durable. No process of the peer may be running.
@@ -59,17 +58,17 @@ pub(super) fn capture(image: &mut Image) -> io::Result<Capture> {
         for (path, inode) in tree {
             let position = *positions.entry(inode.id).or_insert(files.len());
             if position == files.len() {
-                files.push(Found { inode, versions: Default::default(), was_emptied: false });
+                files.push(Found { inode, versions: Default::default(), reshaping: None });
             }
             files[position].versions[version].paths.push(image.names.relative(&path));
         }
     }
     image.contents.prune(|inode| positions.contains_key(&inode.id));
     let is_consistent = read_contents(image, &mut files)?;
-    let files = files.into_iter().map(|Found { inode, versions: [synced, written], was_emptied }| {
+    let files = files.into_iter().map(|Found { inode, versions: [synced, written], reshaping }| {
         let depth = written.paths.first().or(synced.paths.first()).map_or(1, |path| path.components().count());
         let attributes = attributes(&inode, &image.names.path, depth)?;
-        let mut versions = Versions::new(attributes, synced, written, was_emptied);
+        let mut versions = Versions::new(attributes, synced, written, reshaping);
         versions.has_range_sync = image.range_synced.contains(&inode.birth);
         versions.dropped_pages = image.contents.dropped_pages(inode.id);
         Ok((versions, inode))
@@ -84,20 +83,17 @@ fn read_contents(image: &mut Image, files: &mut [Found]) -> io::Result<bool> {
     let (may_have_moved, mut room) = (image.outside.may_have_moved_write_through(), CAPACITY);
     let mut synchronous = Vec::new();
     for file in files.iter_mut().filter(|file| file.inode.kind.is_file()) {
-        let Found { inode, versions: [synced, written], was_emptied } = file;
+        let Found { inode, versions: [synced, written], reshaping } = file;
         let durable = replaced.remove(&inode.id).unwrap_or_else(|| image.contents.last_sync(inode.id).cloned());
-        let is_emptied = durable.as_ref().is_some_and(Synced::was_emptied);
+        let reshaped = durable.as_ref().and_then(|it| image.contents.reshaping(inode.id, it));
         written.content = image.contents.written(inode, room)?;
         room = room.saturating_sub(written.content.size());
         if written_through.contains(&inode.birth) || (may_have_moved && durable.is_none()) {
             synchronous.push(file);
-        } else if durable.as_ref().is_some_and(|it| image.contents.was_shifted(inode.id, it)) {
-            // The pages of the two versions no longer correspond, so no real disk has a mixture of them.
-            synced.content = written.content.clone();
         } else if synced.paths.is_empty() && !image.names.contains(inode.id) && image.is_import(inode)? {
             synced.content = written.content.clone();
         } else {
-            (synced.content, *was_emptied) = (durable.unwrap_or_default().content, is_emptied);
+            (synced.content, *reshaping) = (durable.unwrap_or_default().content, reshaped);
         }
     }
     // Synchronous writes reach the disk in their order, so their files must not change while the snapshot is read.

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::mirror::{CAPACITY, Habits, Mirror};
-use crate::disk::crash::{Content, PAGE};
+use crate::disk::crash::{Content, PAGE, Reshaping};
 use crate::os::disk::{Birth, Inode, InodeId, PageCache, Tripwire};
 
 /// A file, and the synced content that it had before a change.
@@ -24,7 +24,7 @@ pub(super) struct Synced {
 
 impl Synced {
     /// Whether the file is known to have been truncated to length 0 since the sync.
-    pub(super) fn was_emptied(&self) -> bool {
+    fn was_emptied(&self) -> bool {
         self.start.as_ref().is_some_and(|start| start.is_tripped())
     }
 
@@ -148,12 +148,17 @@ impl Contents {
 
     /// Records that the node moves data to other offsets of the file, as `FALLOC_FL_COLLAPSE_RANGE` does.
     pub(super) fn shift(&mut self, id: InodeId) {
-        self.files.entry(id).and_modify(|file| file.shifts += 1);
+        if let Some(file) = self.files.get_mut(&id) {
+            file.shifts += 1;
+            // The numbers of the dropped pages now belong to other data.
+            file.save_whole();
+        }
     }
 
-    /// Whether the node has shifted the data of the file since this sync.
-    pub(super) fn was_shifted(&self, id: InodeId, since: &Synced) -> bool {
-        self.files.get(&id).is_some_and(|file| file.shifts != since.shifts)
+    /// Returns how the node has reshaped the file since this sync.
+    pub(super) fn reshaping(&self, id: InodeId, since: &Synced) -> Option<Reshaping> {
+        let was_shifted = self.files.get(&id).is_some_and(|file| file.shifts != since.shifts);
+        was_shifted.then_some(Reshaping::Shift).or_else(|| since.was_emptied().then_some(Reshaping::Emptying))
     }
 
     pub(super) fn set(&mut self, inode: &Inode, content: Option<Synced>) -> ContentEdit {
@@ -197,9 +202,13 @@ impl Contents {
         dropped.is_some_and(|file| file.inode.open_to_read().is_ok_and(|file| PageCache::of(&file).is_none()))
     }
 
-    /// Marks as clean the pages that a failed sync should have saved.
+    /// Marks as clean the pages that a failed sync should have saved. After a shift of the file's data, these pages
+    /// cannot be told from synced ones that have moved, so none is dropped.
     pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Synced) -> io::Result<()> {
-        let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
+        let Tracked { synced, mirror, dropped, shifts, .. } = self.tracked(inode);
+        if synced.as_ref().unwrap_or(failed).shifts != *shifts {
+            return Ok(());
+        }
         let pages = failed.content.changed_since(&Synced::on_disk(synced.as_ref()));
         dropped.extend(pages.into_iter().map(|page| (page, failed.clone())));
         mirror.distrust();

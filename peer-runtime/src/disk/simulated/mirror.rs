@@ -118,7 +118,10 @@ impl Mirror {
             && self.add_waste(&ranges, changed)
         {
             // After a failure, the next call reads the whole file.
-            let (end, witnesses) = (end_of(&file, pages - 1), self.evict(inode, cache, ranges).ok());
+            let end = end_of(&file, pages - 1);
+            // The new tripwire knows nothing of a truncation during this reading.
+            let end = end.filter(|_| !self.eviction.as_ref().is_some_and(|old| old.end.1.is_tripped()));
+            let witnesses = self.evict(inode, cache, ranges).ok();
             self.eviction = end.zip(witnesses).map(|(end, witnesses)| Eviction { purges, witnesses, end });
         }
         Ok(current)
