@@ -68,8 +68,9 @@ async fn a_file_with_shifted_data_is_kept_or_lost_as_a_whole() -> peer::Result {
     for mode in ["COLLAPSE_RANGE", "INSERT_RANGE"] {
         let mut seen = BTreeSet::new();
         for seed in 0..8 {
-            let shell = after("seq 4000 >a; sync a").await;
-            let synced = list(&shell.priv_dir()?);
+            let shell = after("seq 4000 >a").await;
+            // The script appends this word, and syncs.
+            let synced = list(&shell.priv_dir()?) + "old";
             // Not every file system can shift data.
             crate::shell::run(&shell, &format!("{calls} {mode} || true; put a end")).await;
             let written = list(&shell.priv_dir()?);
