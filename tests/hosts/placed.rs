@@ -5,8 +5,8 @@ use std::process::Command;
 
 use support::*;
 
-/// The line of each test: its name and its verdict.
-fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> BTreeSet<String> {
+/// Returns the line of each test, with its name and its verdict, and the whole output.
+fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> (BTreeSet<String>, String) {
     let mut command = command(std::env::current_exe().unwrap());
     command.args(["placed_suite::", "--include-ignored"]).env("PEER_PLACEMENT", placement);
     let ran = run(set(&mut command)).failed();
@@ -14,14 +14,14 @@ fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> 
     let is_verdict = |line: &&str| line.starts_with("test placed_suite::") && line.contains(" ... ");
     let verdicts: BTreeSet<_> = ran.stdout.lines().filter(is_verdict).map(str::to_owned).collect();
     assert_eq!(verdicts.len(), 41, "{}", ran.text());
-    verdicts
+    (verdicts, ran.text())
 }
 
 /// Runs the suite on the hosts that `placement` names. `set` prepares the environment.
 pub(crate) fn all_is_the_same(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) {
-    let (there, here) = (verdicts(placement, set), verdicts("", |command| command));
+    let ((there, output_there), (here, output_here)) = (verdicts(placement, set), verdicts("", |command| command));
     let other: Vec<_> = there.symmetric_difference(&here).collect();
-    assert!(other.is_empty(), "{placement}: {other:#?}");
+    assert!(other.is_empty(), "{placement}: {other:#?}\nthere:\n{output_there}\nhere:\n{output_here}");
 }
 
 #[peer::test]
