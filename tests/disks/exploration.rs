@@ -240,6 +240,21 @@ async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Res
 }
 
 #[peer_test]
+async fn a_check_that_writes_into_the_directory_of_the_workload_is_told_so() -> peer::Result {
+    let shell = after("true").await;
+    let workload = async |_| {
+        shell::run(&shell, "put a 1; sync a").await;
+        Ok(())
+    };
+    let check = async |state: CrashState<()>| Ok(fs::write(shell.priv_dir()?.join("b"), list(state.directory()))?);
+    let error = Exploration::new(&shell).run(workload, check).await.unwrap_err().to_string();
+    says(&error, &["a check has written into", "must use `state.directory()`"]);
+    let aside = error.split("the files of the workload are in ").nth(1).unwrap().split('"').nth(1).unwrap();
+    assert_eq!(list(aside.as_ref()), "a=1");
+    Ok(())
+}
+
+#[peer_test]
 async fn the_node_keeps_its_unsynced_changes_after_the_exploration() -> peer::Result {
     let shell = after("put ../shared 1; ln -s ../shared l; sync").await;
     let workload = async |acks: Acks<()>| {

@@ -199,18 +199,22 @@ impl Run {
         if log.is_empty() {
             self.test.caveats().raise(Doubt::NothingAcknowledged);
         }
-        let (checker, hidden) = self.checker(check)?;
+        let (checker, mut hidden) = self.checker(check)?;
         let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
-        drop(hidden);
+        let restored = hidden.restore();
         let excused = self.node.disk().device(OPERATION)?.excuse_move().await;
-        coverage.and_then(|coverage| excused.map(|()| coverage).map_err(io_error("move the node's directory back")))
+        let coverage = coverage?;
+        restored.and(excused).map(|()| coverage).map_err(io_error("move the node's directory back"))
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
         self.node.current().kill(OPERATION).await;
-        let (checker, _hidden) = self.checker(check)?;
+        let (checker, mut hidden) = self.checker(check)?;
         let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
-            Checked::Passed => return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() }),
+            Checked::Passed => {
+                hidden.restore().map_err(io_error("move the node's directory back"))?;
+                return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() });
+            }
             Checked::Unused => return Err(unused_state()),
             Checked::Failed(finding) => finding,
         };

@@ -23,7 +23,8 @@ pub(super) struct Original {
 /// find all the data there, and pass.
 pub(super) struct Hidden {
     directory: PathBuf,
-    aside: PathBuf,
+    /// `None` once the directory was restored.
+    aside: Option<PathBuf>,
 }
 
 impl Original {
@@ -38,7 +39,7 @@ impl Original {
 
     pub(super) fn hide(&self) -> io::Result<Hidden> {
         let aside = self.directory.with_file_name(random_name("workload"));
-        fs::rename(&self.directory, &aside).map(|()| Hidden { directory: self.directory.clone(), aside })
+        fs::rename(&self.directory, &aside).map(|()| Hidden { directory: self.directory.clone(), aside: Some(aside) })
     }
 
     pub(super) fn is_serial(&self) -> bool {
@@ -57,10 +58,25 @@ impl Original {
     }
 }
 
+impl Hidden {
+    /// Gives the directory its name back. After an error, it stays in the test's directory under its other name.
+    pub(super) fn restore(&mut self) -> io::Result<()> {
+        let Some(aside) = self.aside.take() else { return Ok(()) };
+        vacate(&self.directory).and_then(|()| fs::rename(&aside, &self.directory)).map_err(|error| {
+            let cause = if error.kind() == io::ErrorKind::DirectoryNotEmpty {
+                format!("a check has written into {:?}, but must use `state.directory()`", self.directory)
+            } else {
+                error.to_string()
+            };
+            io::Error::new(error.kind(), format!("{cause}; the files of the workload are in {aside:?}"))
+        })
+    }
+}
+
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // After an error, the files stay in the test's directory under their other name.
-        let _ = vacate(&self.directory).and_then(|()| fs::rename(&self.aside, &self.directory));
+        // The exploration has failed or was cancelled, so no caller waits for this result.
+        let _ = self.restore();
     }
 }
 
