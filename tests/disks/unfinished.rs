@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use peer::prelude::*;
-use support::says;
+use support::{driven, says};
 
 use crate::shell::{after, attempt, run, survivors};
 
@@ -140,6 +140,27 @@ async fn a_failed_sync_drops_no_synced_data_that_was_shifted() -> peer::Result {
         assert!(survivors(&shell).await == written, "{mode}");
     }
     Ok(())
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn shifts_around_a_failed_sync() -> peer::Result {
+    let shell = after("for file in a after unchanged; do seq 4000 >$file; done; sync").await;
+    // Unlike the program `fallocate`, this script does not sync after its shift.
+    run(&shell, &format!("{} COLLAPSE_RANGE || true; mv a before; put after 1", crate::calls::script())).await;
+    shell.disk().fail_syncs_and_drop_pages().await?;
+    says(attempt(&shell, "sync before after unchanged").await.unwrap_err(), &["Input/output error"]);
+    shell.disk().heal().await?;
+    run(&shell, "for file in after unchanged; do fallocate --collapse-range -l 4K $file || true; done").await;
+    Ok(())
+}
+
+#[peer_test]
+async fn a_pass_says_that_a_shift_has_saved_the_pages_of_a_failed_sync() {
+    let passed = support::run(&mut driven!("shifts_around_a_failed_sync")).passed();
+    let told = format!("{}{}", passed.stdout, passed.stderr);
+    says(&told, &[r#"no page of "before""#, r#"no page of "after""#]);
+    assert!(!told.contains(r#"no page of "unchanged""#), "{told}");
 }
 
 /// Overwrites the last byte of a large file as soon as another thread has entered its sync.

@@ -52,6 +52,8 @@ pub(crate) enum Doubt {
     FileOutside { node: String, path: PathBuf },
     /// A power loss did not affect a file, because the node opened that file for synchronous writes.
     ExemptFile { node: String, path: PathBuf },
+    /// No page of this file stayed dropped, because the node shifted the file's data before or after a failed sync.
+    SparedPages { node: String, path: PathBuf },
     /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
     /// copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
@@ -143,6 +145,11 @@ impl fmt::Display for Doubt {
                     synchronous writes"
                 )
             }
+            Self::SparedPages { node, path } => write!(
+                f,
+                "no page of {path:?} stayed dropped after a failed sync, because `{node}` called `fallocate` to shift \
+                 the data of that file"
+            ),
             Self::FileNotCopied { node, path } => {
                 write!(
                     f,

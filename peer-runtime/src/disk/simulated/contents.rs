@@ -63,6 +63,8 @@ pub(super) struct Contents {
     pub(super) uncached: FileSet,
     /// The files in which the node may turn data into holes.
     pub(super) punched: FileSet,
+    /// The files in which a shift of data has saved pages that a failed sync should have dropped.
+    pub(super) spared: Vec<Inode>,
 }
 
 struct Tracked {
@@ -151,6 +153,9 @@ impl Contents {
         if let Some(file) = self.files.get_mut(&id) {
             file.shifts += 1;
             // The numbers of the dropped pages now belong to other data.
+            if !file.dropped.is_empty() {
+                self.spared.push(file.inode.clone());
+            }
             file.save_whole();
         }
     }
@@ -207,6 +212,7 @@ impl Contents {
     pub(super) fn drop_pages(&mut self, inode: &Inode, failed: &Synced) -> io::Result<()> {
         let Tracked { synced, mirror, dropped, shifts, .. } = self.tracked(inode);
         if synced.as_ref().unwrap_or(failed).shifts != *shifts {
+            self.spared.push(inode.clone());
             return Ok(());
         }
         let pages = failed.content.changed_since(&Synced::on_disk(synced.as_ref()));

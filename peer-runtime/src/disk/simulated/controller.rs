@@ -134,7 +134,7 @@ impl Controller {
     fn fail_syncs(&mut self, drops_pages: bool) {
         let syncs = Vec::from_iter(std::iter::from_fn(|| self.pending.pop()));
         syncs.iter().for_each(|sync| self.record(sync));
-        if let Err(error) = self.image.abort(drops_pages) {
+        if let Err(error) = self.image.abort(drops_pages).and_then(|()| self.warn_of_spared_pages()) {
             self.fail(error);
         }
         if drops_pages && self.image.contents.misses_rewrites() {
@@ -145,6 +145,15 @@ impl Controller {
         for sync in syncs {
             self.pending.answer(&sync.call, Answer::Error(Errno::IO));
         }
+    }
+
+    fn warn_of_spared_pages(&mut self) -> io::Result<()> {
+        for file in std::mem::take(&mut self.image.contents.spared) {
+            if let Some(path) = self.image.names.locate(&file)? {
+                self.faults.spared_pages(path);
+            }
+        }
+        Ok(())
     }
 
     fn record(&mut self, PendingSync { call, path, .. }: &PendingSync) {
@@ -276,7 +285,7 @@ impl Controller {
             }
             Effect::Shift(file) => {
                 self.image.contents.shift(file.id);
-                Ok(())
+                self.warn_of_spared_pages()
             }
             Effect::WriteThrough(file) => self.write_through(file),
             Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {

@@ -180,6 +180,11 @@ impl Faults {
         }
     }
 
+    /// Warns that a shift of this file's data has saved pages that a failed sync should have dropped.
+    pub(super) fn spared_pages(&self, path: PathBuf) {
+        self.raise(Doubt::SparedPages { node: self.peer.clone(), path });
+    }
+
     pub(super) fn power_on(&mut self) {
         self.off.take().inspect(FaultBand::end);
         self.switches.is_off.store(false, Ordering::Release);
