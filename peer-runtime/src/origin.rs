@@ -40,6 +40,7 @@ mod line;
 mod line_reader;
 mod line_wait;
 mod link;
+mod link_probe;
 mod location;
 mod output;
 mod own_files;

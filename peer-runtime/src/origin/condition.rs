@@ -1,12 +1,15 @@
 //! Detects that the process of a peer has begun to exit, before the exit status arrives.
 
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH};
+use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::incarnation::Incarnation;
+use super::kind::PeerKind;
+use super::link_probe::LinkProbe;
+use crate::api::options::Connection;
 use crate::os;
 use crate::protocol::wire::keeper::{Condition, Look};
 
@@ -22,6 +25,7 @@ const SPARE_LOOKS: u32 = 10;
 pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
+    probe_link(peer);
     let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(look).await;
@@ -48,6 +52,16 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
             spare_looks -= 1;
         }
         Deadline::after(BETWEEN_LOOKS).passed().await;
+    }
+}
+
+/// Pings a node whose console has closed, to find out whether its TCP connection is still open.
+pub(super) fn probe_link(peer: &Incarnation) {
+    let link = &peer.link;
+    let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
+    let can_reply = peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some();
+    if is_tcp && can_reply {
+        link.probe.lock().ping(|| link.outbox.send(&message::small(&ToPeer::Ping)));
     }
 }
 
@@ -89,7 +103,7 @@ fn is_ending(pid: u32) -> bool {
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
         || peer.erlang.dump().is_some()
-        || peer.link.is_in_doubt.load(Ordering::Acquire)
+        || *peer.link.probe.lock() == LinkProbe::Unanswered
         || peer.link.behind_prefix.lock().is_some_and(is_ending)
         || peer.console.tail().is_about_to_abort()
         || peer.console.has_new_panic_of_main(LOOK_AT_CRASH)

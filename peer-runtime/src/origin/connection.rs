@@ -16,13 +16,11 @@ use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::barrier;
 use super::incarnation::Incarnation;
-use super::kind::PeerKind;
 use super::output::Source;
 use super::pending_calls::CallAnswer;
 use super::timeline::ActivityKind;
-use crate::api::options::Connection;
+use super::{barrier, condition};
 use crate::api::owner::PeerEvent;
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::protocol::link::handshake::{self, Hello};
@@ -290,7 +288,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
             return Ok(Next::ControlTask);
         }
         ToOrigin::Note { text } => peer.console.note(text),
-        ToOrigin::Pong => peer.link.is_in_doubt.store(false, Ordering::Release),
+        ToOrigin::Pong => peer.link.probe.lock().answered(),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {
             peer.link.has_halted.store(true, Ordering::Release);
@@ -325,7 +323,8 @@ pub(super) async fn relay_console(
                 Ok(bytes) if bytes > 0 => bytes,
                 _ => {
                     peer.console.print(source, joiner.rest());
-                    return probe_link(&peer);
+                    peer.link.probe.lock().console_closed();
+                    return condition::probe_link(&peer);
                 }
             },
         };
@@ -347,16 +346,5 @@ pub(super) async fn relay_console(
     if drained >= DRAINED {
         peer.console
             .note("a process that left the node's process group is still printing; its output is no longer shown");
-    }
-}
-
-/// Pings a node whose console has closed, to find out whether its TCP connection is still open.
-///
-/// The node may have closed all its descriptors. The origin would not notice that without a ping, because the node's
-/// blocked `read` keeps the socket open until a message arrives.
-fn probe_link(peer: &Incarnation) {
-    let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
-    if is_tcp && peer.identity.kind != PeerKind::Erlang && peer.link.hello.get().is_some() {
-        peer.link.is_in_doubt.store(peer.link.outbox.send(&message::small(&ToPeer::Ping)), Ordering::Release);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::{OnceLock, Weak};
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::panic::RemoteBacktrace;
 
+use super::link_probe::LinkProbe;
 use super::pending_calls::PendingCalls;
 use crate::os;
 use crate::protocol::link::handshake::Hello;
@@ -24,8 +25,7 @@ pub(crate) struct Link {
     pub(super) backtraces: Mutex<Vec<Weak<RemoteBacktrace>>>,
     /// Whether the node has announced that it is about to call `exit`.
     pub(super) has_halted: AtomicBool,
-    /// Set when the node's console closes, and cleared when the node proves that its TCP connection is still open.
-    pub(super) is_in_doubt: AtomicBool,
+    pub(super) probe: Mutex<LinkProbe>,
     /// The node's process id, if the node was started through a command prefix and is a local descendant of the prefix
     /// process. Cleared when the connection ends.
     pub(super) behind_prefix: Mutex<Option<u32>>,

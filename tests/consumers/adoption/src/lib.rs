@@ -14,6 +14,7 @@ pub fn perform(steps: &str) {
                     (0..3).for_each(|fd| _ = libc::dup2(log, fd));
                 }
                 "close" => (0..3).for_each(|fd| _ = libc::close(fd)),
+                "close-console" => copies_of_stderr().into_iter().for_each(|fd| _ = libc::close(fd)),
                 "close-all" => (0..1024).for_each(|fd| _ = libc::close(fd)),
                 "default-handler" => _ = libc::signal(libc::SIGSEGV, libc::SIG_DFL),
                 "raising-handler" => handle(raise_again),
@@ -36,6 +37,11 @@ pub fn perform(steps: &str) {
             }
         }
     }
+}
+
+fn copies_of_stderr() -> Vec<i32> {
+    let target = |fd| std::fs::read_link(format!("/proc/self/fd/{fd}")).ok();
+    (0..1024).filter(|fd| target(*fd) == target(2)).collect()
 }
 
 struct PanicsOnDrop;

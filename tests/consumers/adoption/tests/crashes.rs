@@ -15,7 +15,14 @@ fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_default()
 }
 
-/// Has the server perform `STEPS`, and returns as soon as a client can see their effect.
+fn request(port: u16, steps: &str) -> std::io::Result<TcpStream> {
+    let mut client = TcpStream::connect(("127.0.0.1", port))?;
+    client.write_all(steps.as_bytes())?;
+    client.shutdown(std::net::Shutdown::Write).map(|()| client)
+}
+
+/// Has the server perform the steps in `EARLIER` and then those in `STEPS`. Returns as soon as a client can see their
+/// effect.
 async fn provoke(options: StartOptions) -> peer::Result {
     let (port, server) = (free_port()?, env!("CARGO_BIN_EXE_adoption"));
     let options = match &*variable("AS") {
@@ -24,9 +31,14 @@ async fn provoke(options: StartOptions) -> peer::Result {
         _ => options.exec(server),
     };
     let server = ct_peer!(options.arg(port.to_string()).own_dir(true).ready(Ready::Line("listening"))).await?;
-    let mut client = TcpStream::connect(("127.0.0.1", port))?;
-    client.write_all(variable("STEPS").as_bytes())?;
-    client.shutdown(std::net::Shutdown::Write)?;
+    if !variable("EARLIER").is_empty() {
+        request(port, &variable("EARLIER"))?.read_to_end(&mut Vec::new())?;
+        // After two round trips, the node has answered all that the origin sent in reaction to those steps.
+        for _ in 0..2 {
+            assert!(server.apply::<(), _>("no", "function", ()).await.unwrap_err().is_undef());
+        }
+    }
+    let mut client = request(port, &variable("STEPS"))?;
     if variable("STEPS").contains("slow-hook") {
         server.wait_for_line("in a destructor").timeout(Duration::from_secs(30)).await?;
         return Ok(());
@@ -153,10 +165,16 @@ async fn a_server_that_closes_its_control_connection_is_named() {
     for variables in [
         &[("STEPS", "close-all hang")][..],
         &[("STEPS", "close-all hang"), ("AS", "tcp")],
+        &[("EARLIER", "close-console"), ("STEPS", "close-all hang"), ("AS", "tcp")],
         &[("BEFORE_ENTER", "close-all")],
     ] {
         check("driven_unnoticed", variables, false, &["closes descriptors"]);
     }
+}
+
+#[peer_test(timetrap = "30m")]
+async fn a_server_that_closes_only_its_console_is_healthy() {
+    check("driven_unnoticed", &[("EARLIER", "close-console"), ("AS", "tcp")], true, &["1 passed"]);
 }
 
 #[peer_test(timetrap = "30m")]
