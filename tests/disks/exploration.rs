@@ -240,18 +240,22 @@ async fn a_program_that_names_its_directory_gets_each_state_there() -> peer::Res
 }
 
 #[peer_test]
-async fn a_check_that_writes_into_the_directory_of_the_workload_is_told_so() -> peer::Result {
-    let shell = after("true").await;
-    let workload = async |_| {
-        shell::run(&shell, "put a 1; sync a").await;
-        Ok(())
-    };
-    let check = async |state: CrashState<()>| Ok(fs::write(shell.priv_dir()?.join("b"), list(state.directory()))?);
-    let error = Exploration::new(&shell).run(workload, check).await.unwrap_err().to_string();
-    says(&error, &["a check has written into", "must use `state.directory()`"]);
-    let aside = error.split("the files of the workload are in ").nth(1).unwrap().split('"').nth(1).unwrap();
-    assert_eq!(list(aside.as_ref()), "a=1");
-    Ok(())
+async fn a_check_that_writes_into_the_directory_of_the_workload_is_told_so() {
+    for (passes, result) in [(true, "cannot move the node's directory back"), (false, "a key is missing")] {
+        let shell = after("true").await;
+        let workload = async |_| {
+            shell::run(&shell, "put a 1; sync a").await;
+            Ok(())
+        };
+        let check = async |state: CrashState<()>| {
+            fs::write(shell.priv_dir()?.join("b"), list(state.directory()))?;
+            if passes { Ok(()) } else { Err("a key is missing".into()) }
+        };
+        let error = Exploration::new(&shell).run(workload, check).await.unwrap_err().to_string();
+        says(&error, &[result, "a check has written into", "must use `state.directory()`"]);
+        let aside = error.split("the files of the workload are in ").nth(1).unwrap().split('"').nth(1).unwrap();
+        assert_eq!(list(aside.as_ref()), "a=1");
+    }
 }
 
 #[peer_test]

@@ -1,5 +1,6 @@
 //! The exploration that a test configures and runs.
 
+use std::io;
 use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
@@ -203,18 +204,19 @@ impl Run {
         let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
         let restored = hidden.restore();
         let excused = self.node.disk().device(OPERATION)?.excuse_move().await;
-        let coverage = coverage?;
-        restored.and(excused).map(|()| coverage).map_err(io_error("move the node's directory back"))
+        conclude(coverage, restored.and(excused))
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
         self.node.current().kill(OPERATION).await;
         let (checker, mut hidden) = self.checker(check)?;
+        let coverage = Self::check_saved(saved, checker).await;
+        conclude(coverage, hidden.restore())
+    }
+
+    async fn check_saved(saved: SavedState, checker: Checker<'_>) -> Result<Coverage, Error> {
         let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
-            Checked::Passed => {
-                hidden.restore().map_err(io_error("move the node's directory back"))?;
-                return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() });
-            }
+            Checked::Passed => return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() }),
             Checked::Unused => return Err(unused_state()),
             Checked::Failed(finding) => finding,
         };
@@ -239,5 +241,14 @@ impl Run {
             },
             hidden,
         ))
+    }
+}
+
+/// Combines the result of the checks with that of restoring the node's directory, so that neither error hides the other.
+fn conclude(checked: Result<Coverage, Error>, restored: io::Result<()>) -> Result<Coverage, Error> {
+    match (checked, restored) {
+        (checked, Ok(())) => checked,
+        (Ok(_), Err(why)) => Err(io_error("move the node's directory back")(why)),
+        (Err(error), Err(why)) => Err(error.hint(format!("the node's directory was not moved back: {why}"))),
     }
 }

@@ -75,7 +75,7 @@ impl Hidden {
 
 impl Drop for Hidden {
     fn drop(&mut self) {
-        // The exploration has failed or was cancelled, so no caller waits for this result.
+        // The exploration was cancelled or has panicked, so no caller waits for this result.
         let _ = self.restore();
     }
 }

@@ -152,10 +152,10 @@ impl Contents {
     pub(super) fn shift(&mut self, id: InodeId) {
         if let Some(file) = self.files.get_mut(&id) {
             file.shifts += 1;
-            // The numbers of the dropped pages now belong to other data.
             if !file.dropped.is_empty() {
                 self.spared.push(file.inode.clone());
             }
+            // The numbers of the dropped pages now belong to other data.
             file.save_whole();
         }
     }
