@@ -204,7 +204,8 @@ impl Run {
         let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
         let restored = hidden.restore();
         let excused = self.node.disk().device(OPERATION)?.excuse_move().await;
-        conclude(coverage, restored.and(excused))
+        let coverage = conclude(coverage, restored)?;
+        excused.map(|()| coverage).map_err(io_error("move the node's directory back"))
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {

@@ -8,7 +8,6 @@ use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
-use super::link_probe::LinkProbe;
 use crate::api::options::Connection;
 use crate::os;
 use crate::protocol::wire::keeper::{Condition, Look};
@@ -59,9 +58,9 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
 pub(super) fn probe_link(peer: &Incarnation) {
     let link = &peer.link;
     let is_tcp = matches!(peer.identity.options.connection, Connection::Tcp(_) | Connection::TcpAt(..));
-    let can_reply = peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some();
-    if is_tcp && can_reply {
-        link.probe.lock().ping(|| link.outbox.send(&message::small(&ToPeer::Ping)));
+    let is_suspended = || peer.pause.is_paused() || peer.process.is_stopped();
+    if is_tcp && peer.identity.kind != PeerKind::Erlang && link.hello.get().is_some() {
+        link.probe.lock().probe(|| !is_suspended() && link.outbox.send(&message::small(&ToPeer::Ping)));
     }
 }
 
@@ -103,7 +102,7 @@ fn is_ending(pid: u32) -> bool {
 fn is_suspect(peer: &Incarnation) -> bool {
     peer.crash_site.announced_within(LOOK_AT_CRASH).is_some()
         || peer.erlang.dump().is_some()
-        || *peer.link.probe.lock() == LinkProbe::Unanswered
+        || peer.link.probe.lock().is_in_doubt()
         || peer.link.behind_prefix.lock().is_some_and(is_ending)
         || peer.console.tail().is_about_to_abort()
         || peer.console.has_new_panic_of_main(LOOK_AT_CRASH)

@@ -292,6 +292,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {
             peer.link.has_halted.store(true, Ordering::Release);
+            peer.link.probe.lock().ended();
             return Ok(Next::Text);
         }
         ToOrigin::Arrive { id, name, members, timeout } => {

@@ -25,7 +25,6 @@ use super::heartbeat::beat;
 use super::incarnation::Incarnation;
 use super::kind::{Dialect, PeerKind};
 use super::life::Order;
-use super::link_probe::LinkProbe;
 use super::readiness::Readiness;
 use super::state_machine::{Action, Event, Request, Rules, StateMachine};
 use super::timeline::ActivityKind;
@@ -244,7 +243,7 @@ impl Control {
             ConnectionEvent::Silent => Some(Event::Failed(Reason::Silent)),
             ConnectionEvent::Ended(why) => {
                 waits.link_lost_at.get_or_insert_with(Instant::now);
-                *self.peer.link.probe.lock() = LinkProbe::Ended;
+                self.peer.link.probe.lock().ended();
                 *self.peer.link.behind_prefix.lock() = None;
                 Some(why.map_or(Event::LinkLost, Event::Failed))
             }

@@ -35,6 +35,7 @@ pub(super) async fn beat(
             let _ = events.send(ConnectionEvent::Silent);
             return;
         }
+        peer.link.probe.lock().pinged();
         peer.link.outbox.send(&message::small(&ToPeer::Ping));
     }
 }

@@ -4,36 +4,45 @@
 //! ping, because the node's blocked `read` keeps the socket open until a message arrives. A reply proves nothing about
 //! a later moment: the node closes one descriptor after another, and can reply before it gets to the socket.
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum LinkProbe {
-    /// The console is open.
-    #[default]
-    Needless,
-    /// The console has closed, and no ping is unanswered.
-    Idle,
-    Unanswered,
-    /// The origin has seen the end of the connection. No reply can come, and none is needed.
-    Ended,
+#[derive(Debug, Default)]
+pub(super) struct LinkProbe {
+    has_lost_console: bool,
+    has_ended: bool,
+    /// Pings have no numbers, but the node answers them in order. So both counts include heartbeats.
+    pings: u64,
+    replies: u64,
+    /// The value of `pings` after the last probe.
+    awaited: u64,
 }
 
 impl LinkProbe {
     pub(super) fn console_closed(&mut self) {
-        if *self == Self::Needless {
-            *self = Self::Idle;
+        self.has_lost_console = true;
+    }
+
+    /// Records that no reply can come any more, because the connection has ended or the node has said goodbye.
+    pub(super) fn ended(&mut self) {
+        self.has_ended = true;
+    }
+
+    /// Calls `send` if a probe is useful. `send` returns whether it has sent a ping.
+    pub(super) fn probe(&mut self, send: impl FnOnce() -> bool) {
+        if self.has_lost_console && !self.has_ended && send() {
+            self.pinged();
+            self.awaited = self.pings;
         }
     }
 
-    /// Calls `send` if a ping is useful. `send` returns whether it has sent the ping.
-    pub(super) fn ping(&mut self, send: impl FnOnce() -> bool) {
-        if matches!(self, Self::Idle | Self::Unanswered) {
-            *self = if send() { Self::Unanswered } else { Self::Idle };
-        }
+    pub(super) fn pinged(&mut self) {
+        self.pings += 1;
     }
 
     pub(super) fn answered(&mut self) {
-        if *self == Self::Unanswered {
-            *self = Self::Idle;
-        }
+        self.replies += 1;
+    }
+
+    pub(super) fn is_in_doubt(&self) -> bool {
+        !self.has_ended && self.replies < self.awaited
     }
 }
 
@@ -43,24 +52,36 @@ mod tests {
 
     #[test]
     fn a_node_without_a_console_is_asked_again_after_a_reply() {
-        let mut probe = LinkProbe::default();
-        probe.answered();
-        probe.ping(|| panic!("the console is open"));
-        probe.console_closed();
+        let mut link = LinkProbe::default();
+        link.probe(|| panic!("the console is open"));
+        link.console_closed();
         for _ in 0..2 {
-            probe.ping(|| true);
-            assert_eq!(probe, LinkProbe::Unanswered);
-            probe.answered();
-            assert_eq!(probe, LinkProbe::Idle);
+            link.probe(|| true);
+            assert!(link.is_in_doubt());
+            link.answered();
+            assert!(!link.is_in_doubt());
         }
     }
 
     #[test]
-    fn no_reply_is_awaited_after_the_end_of_the_connection() {
-        let mut probe = LinkProbe::Ended;
-        probe.console_closed();
-        probe.answered();
-        probe.ping(|| true);
-        assert_eq!(probe, LinkProbe::Ended);
+    fn only_the_reply_to_the_last_probe_ends_the_doubt() {
+        let mut link = LinkProbe::default();
+        link.pinged();
+        link.console_closed();
+        link.probe(|| true);
+        link.probe(|| true);
+        link.pinged();
+        let doubts = [(); 3].map(|()| (link.answered(), link.is_in_doubt()).1);
+        assert_eq!(doubts, [true, true, false]);
+    }
+
+    #[test]
+    fn no_reply_is_awaited_after_the_end() {
+        let mut link = LinkProbe::default();
+        link.console_closed();
+        link.probe(|| true);
+        link.ended();
+        link.probe(|| panic!("no reply can come"));
+        assert!(!link.is_in_doubt());
     }
 }
