@@ -28,11 +28,9 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
     let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
         let of_process = peer.process.ask_condition(look).await;
-        if !peer.process.is_here() {
-            // The answer came from the relay on the peer's host. Output may have arrived with it, so handle that output
-            // first.
-            io_thread::arrived().await;
-        }
+        // Handle what has arrived during the check. A relay may send output with its answer. And a thread that is
+        // inside a system call keeps a closed pipe open, possibly until the check makes that thread stop.
+        io_thread::arrived().await;
         let condition = record(peer, of_process);
         // Restart the deadline when the process is first seen in a crash handler. An earlier sign of a crash may have
         // used up part of `LOOK_AT_CRASH`, and the handler should get the full time to finish.
