@@ -1,6 +1,10 @@
 //! The ways to sync besides `fsync`, and calls that only resemble a sync.
 
+use std::fs::{self, File};
+use std::os::unix::fs::OpenOptionsExt;
+
 use peer::prelude::*;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::{command, driven, root, run, says};
 
 use crate::shell::{self, after, check, list, survivors};
@@ -24,6 +28,44 @@ async fn every_way_to_sync_is_seen() {
         ("ln -s a link; printf 1 | dd of=link oflag=sync", "a=1"),
     ])
     .await;
+}
+
+fn create_with_o_sync(name: &str) -> std::io::Result<File> {
+    File::options().write(true).create(true).truncate(false).custom_flags(libc::O_SYNC).open(name)
+}
+
+/// Takes the name from each file as soon as `open` has returned.
+#[remote]
+fn open_and_unlink(names: Vec<String>) -> peer::Result {
+    for name in names {
+        create_with_o_sync(&name)?;
+        fs::remove_file(name)?;
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn a_name_is_durable_when_an_open_with_o_sync_returns(nodes: Nodes) -> peer::Result {
+    let names = Vec::from_iter((100..300).map(|number| number.to_string()));
+    nodes[0].call(open_and_unlink, (names.clone(),)).timeout(support::DEADLINE).await?;
+    assert_eq!(survivors(&nodes[0]).await, names.join("= ") + "=");
+    Ok(())
+}
+
+#[remote]
+fn open_without_a_free_descriptor() -> peer::Result {
+    let limit = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit })?;
+    assert_eq!(create_with_o_sync("a").unwrap_err().raw_os_error(), Some(libc::EMFILE));
+    setrlimit(Resource::Nofile, limit)?;
+    Ok(create_with_o_sync("b").map(drop)?)
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn a_failed_open_with_o_sync_leaves_no_file(nodes: Nodes) -> peer::Result {
+    nodes[0].call(open_without_a_free_descriptor, ()).await?;
+    assert_eq!(survivors(&nodes[0]).await, "b=");
+    Ok(())
 }
 
 #[peer_test]

@@ -21,7 +21,7 @@ use super::restore::restore;
 use crate::disk::crash::{Recording, SyncCall};
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
-use crate::os::disk::{self, Effect, Inode};
+use crate::os::disk::{self, Created, Creation, Effect, Inode};
 use crate::os::seccomp::Answer;
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
@@ -201,7 +201,7 @@ impl Controller {
             Some(path) if call.is_waiting() => self.begin_sync(call, effects, path),
             _ => {
                 self.apply_all(call, &effects);
-                // This does nothing if `apply` has created a file for the peer, which answers the system call.
+                // This does nothing if `create` has answered the system call.
                 call.answer(Answer::Continue);
             }
         }
@@ -289,7 +289,7 @@ impl Controller {
             }
             Effect::WriteThrough(file) => self.write_through(file),
             Effect::CreateWriteThrough(creation) if self.image.names.locate(&creation.directory)?.is_some() => {
-                creation.perform(&call.listener, &call.notification)?.map_or(Ok(()), |file| self.write_through(&file))
+                self.create(call, creation)
             }
             Effect::CreateWriteThrough(creation) => {
                 *self.image.outside.created.entry(creation.path()?).or_default() += 1;
@@ -299,14 +299,36 @@ impl Controller {
         }
     }
 
+    /// Records a file with synchronous writes before its `open` returns. Afterwards the peer may rename or remove it.
+    fn create(&mut self, call: &Call, creation: &Creation) -> io::Result<()> {
+        match creation.perform()? {
+            Created::New(file, inode) => {
+                let path = self.image.names.locate(&inode);
+                let hand_over = || creation.hand_over(file, &call.listener, &call.notification);
+                if self.image.create(&inode, hand_over)? {
+                    self.exempt(path?);
+                }
+            }
+            Created::Existing(file) => file.iter().try_for_each(|file| self.write_through(file))?,
+            Created::Failed(errno) => _ = call.answer(Answer::Error(errno)),
+        }
+        Ok(())
+    }
+
     fn write_through(&mut self, file: &Inode) -> io::Result<()> {
-        if let Some(path) = self.image.names.locate(file)? {
+        let path = self.image.names.locate(file)?;
+        self.exempt(path);
+        self.image.commit(|image| image.write_through(file))
+    }
+
+    /// Notes that a file cannot lose data. `path` is `None` if the file has no name on this disk.
+    fn exempt(&mut self, path: Option<PathBuf>) {
+        if let Some(path) = path {
             let text =
                 format!("writes {path:?} synchronously: the file cannot lose data, and `O_SYNC` bypasses sync faults");
             self.faults.remark(Remark::WriteThrough, &text);
             self.image.exempt.insert(path);
         }
-        self.image.commit(|image| image.write_through(file))
     }
 
     pub(super) fn fail(&mut self, error: io::Error) {

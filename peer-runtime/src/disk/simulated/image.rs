@@ -8,7 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use super::contents::Contents;
+use super::contents::{Contents, Synced};
 use super::journal::{Journal, Ticket, Undo};
 use super::live::{self, about};
 use super::names::{Changes, Names};
@@ -85,19 +85,42 @@ impl Image {
         changed
     }
 
+    /// Makes a new file with synchronous writes durable. Then calls `hand_over`, even after an error, and returns its
+    /// result. If that is false, the peer has not got the file, and the image forgets it.
+    pub(super) fn create(&mut self, file: &Inode, hand_over: impl FnOnce() -> bool) -> io::Result<bool> {
+        let (changed, undo) = (self.write_through(file), std::mem::take(&mut self.undo));
+        let is_taken = hand_over();
+        if is_taken {
+            self.journal.overtake(&undo);
+        } else {
+            self.write_through.remove(&file.birth);
+            self.revert(undo);
+        }
+        changed.map(|()| is_taken)
+    }
+
+    /// Undoes the newest change. Returns the contents that it had saved, newest first.
+    fn revert(&mut self, Undo { names, contents, synced_before }: Undo) -> Vec<(Inode, Synced)> {
+        self.names.undo(names);
+        self.synced_before = synced_before.unwrap_or(self.synced_before);
+        let mut unsaved = Vec::new();
+        for (file, before) in contents.into_iter().rev() {
+            if self.names.contains(file.id) {
+                self.outside.forget(&file);
+            }
+            if let (file, Some(synced)) = self.contents.set(&file, before) {
+                unsaved.push((file, synced));
+            }
+        }
+        unsaved
+    }
+
     /// Undoes all unfinished syncs. With `drops_pages`, later syncs skip the pages that these should have saved.
     pub(super) fn abort(&mut self, drops_pages: bool) -> io::Result<()> {
         let mut failed = HashMap::new();
-        while let Some(Undo { names, contents, synced_before }) = self.journal.take_newest() {
-            self.names.undo(names);
-            self.synced_before = synced_before.unwrap_or(self.synced_before);
-            for (file, before) in contents.into_iter().rev() {
-                if self.names.contains(file.id) {
-                    self.outside.forget(&file);
-                }
-                if let (file, Some(synced)) = self.contents.set(&file, before) {
-                    failed.entry(file.id).or_insert((file, synced));
-                }
+        while let Some(undo) = self.journal.take_newest() {
+            for (file, synced) in self.revert(undo) {
+                failed.entry(file.id).or_insert((file, synced));
             }
         }
         failed.retain(|_, (file, _)| drops_pages && !self.write_through.contains(&file.birth));

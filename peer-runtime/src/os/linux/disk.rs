@@ -13,6 +13,7 @@ mod watcher;
 
 pub(crate) use cache::{PageCache, cache_purges};
 pub(crate) use calls::{Effect, effects, filter, is_plain_sync, is_plain_write, sync_name, synced_length};
+pub(crate) use creation::{Created, Creation};
 pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
 pub(crate) use inode::{Birth, Inode, InodeId};
 pub(crate) use mapping::Mapping;

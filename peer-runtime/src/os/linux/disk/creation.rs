@@ -12,7 +12,7 @@ use rustix::io::Errno;
 
 use super::caller::Creator;
 use super::inode::{Inode, link_of};
-use crate::os::linux::seccomp::{Answer, Listener, Notification};
+use crate::os::linux::seccomp::{Listener, Notification};
 
 /// How many symbolic links the kernel follows in one path.
 const MOST_LINKS: usize = 40;
@@ -23,6 +23,15 @@ pub(crate) struct Creation {
     flags: OFlags,
     mode: u32,
     creator: Creator,
+}
+
+/// What became of a [`Creation`]. The system call is still suspended.
+pub(crate) enum Created {
+    /// The caller waits for [`Creation::hand_over`].
+    New(File, Inode),
+    /// The name exists, so the kernel can execute the call.
+    Existing(Option<Inode>),
+    Failed(Errno),
 }
 
 impl Creation {
@@ -46,34 +55,30 @@ impl Creation {
         Ok(self.directory.path()?.join(&self.name))
     }
 
-    /// Creates the file and answers the suspended system call. Returns the file's inode, or `None` if the call failed.
-    pub(crate) fn perform(&self, listener: &Listener, call: &Notification) -> io::Result<Option<Inode>> {
+    pub(crate) fn perform(&self) -> io::Result<Created> {
         let Self { directory, name, flags, mode, creator } = self;
         // `O_EXCL` has a different meaning together with `O_TMPFILE`, so it is not added there.
         let exclusive = if flags.contains(OFlags::TMPFILE) { OFlags::empty() } else { OFlags::EXCL };
         let file = match rustix::fs::openat(&directory.handle, name, *flags | exclusive | OFlags::CLOEXEC, Mode::RWXU) {
             Ok(file) => File::from(file),
-            Err(Errno::EXIST) => {
-                let existing = directory.child(name)?;
-                listener.answer(call, Answer::Continue);
-                return Ok(existing);
-            }
-            Err(errno) => {
-                listener.answer(call, Answer::Error(errno));
-                return Ok(None);
-            }
+            Err(Errno::EXIST) => return directory.child(name).map(Created::Existing),
+            Err(errno) => return Ok(Created::Failed(errno)),
         };
         if creator.user != rustix::process::geteuid().as_raw() {
             fchown(&file, Some(creator.user), Some(creator.group))?;
         }
         file.set_permissions(Permissions::from_mode(mode & 0o7777 & !creator.umask))?;
-        let inode = Inode::resolve(&link_of(&file), OFlags::empty())?;
-        if listener.answer_with_descriptor(call, file, flags.contains(OFlags::CLOEXEC)) {
-            return Ok(inode);
+        let inode = Inode::resolve(&link_of(&file), OFlags::empty())?.ok_or(Errno::NOENT)?;
+        Ok(Created::New(file, inode))
+    }
+
+    /// Answers the suspended system call with the new file. Returns whether the caller got it.
+    pub(crate) fn hand_over(&self, file: File, listener: &Listener, call: &Notification) -> bool {
+        let is_taken = listener.answer_with_descriptor(call, file, self.flags.contains(OFlags::CLOEXEC));
+        if !is_taken {
+            // The caller may retry with `O_EXCL`. The removal fails harmlessly for an unnamed `O_TMPFILE` file.
+            let _ = fs::remove_file(self.directory.link().join(&self.name));
         }
-        // The caller did not get the descriptor, so remove the file: the caller may retry with `O_EXCL`. The removal
-        // fails harmlessly for an unnamed `O_TMPFILE` file.
-        let _ = fs::remove_file(directory.link().join(name));
-        Ok(None)
+        is_taken
     }
 }
