@@ -46,7 +46,7 @@ async fn ssh() -> peer::Result {
     let changed = format!("UserKnownHostsFile={}", changed.display());
     with(&["-o", &changed], &[FAILED, "REMOTE HOST IDENTIFICATION HAS CHANGED", "`ssh-keygen -R HOST`"]);
     with(&["-o", "HostName=none.invalid"], &[FAILED, "Could not resolve hostname", "check the name"]);
-    with(&["-o", "ProxyCommand=none-such"], &[INFRASTRUCTURE]);
+    with(&["-o", "ProxyCommand=none-such"], &[FAILED, "install the program that `ProxyCommand` names"]);
     Ok(())
 }
 

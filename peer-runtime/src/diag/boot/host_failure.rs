@@ -51,6 +51,9 @@ type Known = (&'static [&'static str], &'static str, bool);
 const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
 const REFUSED: &[&str] = &["Connection refused"];
 
+/// `ssh` reports a dropped connection also if its shell cannot find the proxy command.
+const NO_PROXY: Known = (&["not found"], "install the program that `ProxyCommand` names on this machine", false);
+
 /// The known launcher errors. The first entry whose message appears in the launcher's output is used.
 const SAID: &[Known] = &[
     // Errors from the host's loader and shell.
@@ -139,6 +142,12 @@ const SAID: &[Known] = &[
     (&["waiting for pod"], "`kubectl get events` shows what happened to the pod", true),
 ];
 
+/// Whether `ssh` says that it has written to a dropped connection. It prints this and no message of [`DROPPED`] if the
+/// other side closes the connection before `ssh` writes.
+fn is_failed_write_of_ssh(line: &str) -> bool {
+    line.contains("Connection to ") && line.trim_end().ends_with(": Broken pipe")
+}
+
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
         // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
@@ -146,15 +155,20 @@ impl HostFailure {
         // After a time-out, the launcher was still running, so no error in its output was fatal. In that case, match
         // only the known errors that are transient.
         let fits = |is_passing: bool| is_passing || !matches!(self.problem, HostProblem::TimedOut(_));
-        SAID.iter().find(|(texts, _, is_passing)| fits(*is_passing) && texts.iter().any(|text| said.contains(text)))
+        let matches = |(texts, _, is_passing): &Known| {
+            let is_said = texts.iter().any(|text| said.contains(text));
+            fits(*is_passing) && (is_said || *texts == DROPPED && said.lines().any(is_failed_write_of_ssh))
+        };
+        match SAID.iter().find(|known| matches(known)) {
+            Some((DROPPED, ..)) if self.launcher == "ssh" && matches(&NO_PROXY) => Some(&NO_PROXY),
+            known => known,
+        }
     }
 
     /// How many times to retry the connection before this failure is reported.
     #[cfg(hosts)]
     pub(crate) fn retries(&self) -> u32 {
-        // `ssh` also reports a closed connection if its proxy command is not found. Retrying would not help in that
-        // case.
-        if self.launcher != "ssh" || self.said.contains("not found") {
+        if self.launcher != "ssh" {
             return 0;
         }
         match self.known() {
@@ -245,6 +259,29 @@ mod tests {
             let failure = HostFailure { host: String::new(), launcher: "docker".to_owned(), problem, said };
             assert!(failure.hint().as_deref().unwrap_or("none").starts_with(hint), "{failure:?}");
             assert_eq!(failure.is_infrastructure(), is_infrastructure, "{failure:?}");
+        }
+    }
+
+    #[test]
+    fn a_dropped_connection_is_judged_alike_whether_ssh_was_reading_or_writing() {
+        let of_ssh = |said: String| {
+            let problem = HostProblem::Ended(Reason::Exited(255));
+            HostFailure { host: String::new(), launcher: "ssh".to_owned(), problem, said }
+        };
+        for dropped in [
+            "Connection closed by UNKNOWN port 65535\r\n",
+            "banner exchange: Connection to UNKNOWN port 65535: Broken pipe\r\n",
+            "ssh_dispatch_run_fatal: Connection to 127.0.0.1 port 22: Broken pipe\r\n",
+        ] {
+            let by_server = of_ssh(dropped.to_owned());
+            assert!(by_server.is_infrastructure() && by_server.hint().unwrap().contains("MaxStartups"), "{dropped}");
+            let by_proxy = of_ssh(format!("/bin/sh: 1: exec: corkscrew: not found\n{dropped}"));
+            assert!(!by_proxy.is_infrastructure() && by_proxy.hint().unwrap().contains("ProxyCommand"), "{dropped}");
+            #[cfg(hosts)]
+            assert_eq!((by_server.retries(), by_proxy.retries()), (12, 0), "{dropped}");
+        }
+        for other in ["cat: write error: Broken pipe", "banner exchange: Connection to ::1 port 80: invalid format"] {
+            assert_eq!(of_ssh(other.to_owned()).hint(), None, "{other}");
         }
     }
 }
