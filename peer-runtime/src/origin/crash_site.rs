@@ -48,6 +48,10 @@ impl CrashSite {
         }
     }
 
+    pub(super) fn was_announced(&self) -> bool {
+        self.announced.get().is_some()
+    }
+
     /// Returns when the node announced a crash, if it did so within the last `time`.
     pub(super) fn announced_within(&self, time: Duration) -> Option<Instant> {
         self.announced.get().copied().filter(|at| at.elapsed() < time)

@@ -33,7 +33,7 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
         (Some(report), ..) => site.set(report),
         (_, &KILLED, _) if peer.process.ran_out_of_memory() => site.set_explanation(OUT_OF_MEMORY),
         (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => site.set_explanation(CLOSED),
-        (_, &SEGFAULT, PeerKind::Node) if is_watched => site.set_explanation(UNHANDLED),
+        (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => site.set_explanation(UNHANDLED),
         _ => {}
     }
 }
