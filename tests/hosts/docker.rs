@@ -164,7 +164,7 @@ mod in_docker {
         checks::runs_a_server(image.host()).await
     }
 
-    #[peer_test]
+    #[peer_test(weight = 4, timetrap = "5m")]
     async fn a_suite_runs_unchanged(image: &Image) {
         placed::all_is_the_same(&image.name(), |command| command);
     }

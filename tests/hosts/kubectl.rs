@@ -81,7 +81,7 @@ mod in_kubernetes {
         Cluster::start().await
     }
 
-    #[peer_test(weight = 4)]
+    #[peer_test(weight = 4, timetrap = "5m")]
     async fn a_suite_runs_unchanged_in_a_running_pod(cluster: &Cluster) {
         placed::all_is_the_same("kubectl:db-0", |command| cluster.configure(command));
     }

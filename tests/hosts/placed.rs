@@ -7,7 +7,9 @@ use support::*;
 
 /// Returns the line of each test, with its name and its verdict, and the whole output.
 fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> (BTreeSet<String>, String) {
-    let mut command = command(std::env::current_exe().unwrap());
+    let (mut command, slots) = (Command::new(std::env::current_exe().unwrap()), Folder::new());
+    // With the usual 256 slots, the containers of all tests would start at once, and starve each other's calls.
+    without_harness(&mut command).env("PEER_JOBS", "16").env("XDG_RUNTIME_DIR", slots.path(""));
     command.args(["placed_suite::", "--include-ignored"]).env("PEER_PLACEMENT", placement);
     let ran = run(set(&mut command)).failed();
     // Other lines say that a test takes long.
@@ -17,7 +19,8 @@ fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> 
     (verdicts, ran.text())
 }
 
-/// Runs the suite on the hosts that `placement` names. `set` prepares the environment.
+/// Runs the suite on the hosts that `placement` names. `set` prepares the environment. This can take a minute,
+/// so the calling test needs a longer `timetrap` than the default.
 pub(crate) fn all_is_the_same(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) {
     let ((there, output_there), (here, output_here)) = (verdicts(placement, set), verdicts("", |command| command));
     let other: Vec<_> = there.symmetric_difference(&here).collect();

@@ -172,7 +172,7 @@ mod in_slurm {
         Ok(())
     }
 
-    #[peer_test]
+    #[peer_test(timetrap = "5m")]
     async fn a_suite_runs_unchanged(slurm: &Slurm) {
         placed::all_is_the_same("srun", |command| command.env("SLURM_CONF", slurm.configuration()));
     }

@@ -103,7 +103,7 @@ mod behind_ssh {
         checks::runs_a_server(sshd.host("hu")).await
     }
 
-    #[peer_test]
+    #[peer_test(timetrap = "5m")]
     async fn a_suite_runs_unchanged_on_two_hosts(sshd: &Sshd) -> peer::Result {
         let other = Sshd::start_behind_a_cable()?;
         placed::all_is_the_same("ssh:hu@sshd,hd@other", |command| sshd.configure(&other, command));
