@@ -324,6 +324,7 @@ fn begin_upkeep(context: ConnectionContext, spec: &BootSpec) -> JoinHandle<()> {
     // An Erlang node does not answer heartbeats.
     let beats = matches!(spec.connect, Connect::Tcp { heartbeat: true, .. }) && peer.identity.kind != PeerKind::Erlang;
     io_thread::spawn(async move {
-        tokio::join!(peer.link.outbox.drive(), peer.link.calls.expire(), beat(&peer, beats, &heard, &events));
+        let expire = peer.link.calls.expire(|| peer.process.is_exiting());
+        tokio::join!(peer.link.outbox.drive(), expire, beat(&peer, beats, &heard, &events));
     })
 }

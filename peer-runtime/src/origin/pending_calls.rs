@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline};
+use peer_base::util::timeouts::{self, Deadline, GONE, NAMES};
 use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
@@ -19,6 +19,10 @@ use super::returned_error::ReceivedError;
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
 /// after the previous recorded call.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);
+
+/// How long the origin may take to report an exit. It first waits for the descendants of the process, and symbolizes
+/// the stack of a crash.
+const EXIT_REPORT: Duration = GONE.saturating_add(NAMES);
 
 /// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
 pub(super) const QUESTION: &str = "";
@@ -65,6 +69,16 @@ struct PendingCall {
 impl PendingCall {
     fn until(&self) -> Option<Instant> {
         self.caller.as_ref().and_then(|(deadline, _)| deadline.instant())
+    }
+
+    /// Moves an earlier deadline to `later`. An internal query keeps its deadline, which limits the time for a report.
+    fn postpone(&mut self, later: Deadline) {
+        if let Some((deadline, _)) = &mut self.caller
+            && &*self.name.function != QUESTION
+            && deadline.instant().is_some_and(|at| Some(at) < later.instant())
+        {
+            *deadline = later;
+        }
     }
 
     /// Sends `answer` to the caller. Returns the function name and the start time of the call.
@@ -171,7 +185,10 @@ impl PendingCalls {
         self.last_err.lock().clone()
     }
 
-    pub(super) async fn expire(&self) {
+    /// Times out each call at its deadline. If `is_exiting` says that the node's process is exiting by then, the user's
+    /// calls wait for [`close`](Self::close) instead, because the exit is the reason why they get no reply.
+    pub(super) async fn expire(&self, is_exiting: impl Fn() -> bool) {
+        let mut exit_reported_by = None;
         loop {
             let armed = self.table.lock().armed;
             tokio::select! {
@@ -179,7 +196,11 @@ impl PendingCalls {
                 () = Deadline::at(armed).passed() => {}
             }
             let now = timeouts::now();
+            exit_reported_by = exit_reported_by.or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT)));
             let mut table = self.table.lock();
+            if let Some(later) = exit_reported_by {
+                table.pending.values_mut().for_each(|pending| pending.postpone(later));
+            }
             let is_late = |pending: &&mut PendingCall| pending.until().is_some_and(|at| at <= now);
             let late: Vec<_> =
                 table.pending.values_mut().filter(is_late).filter_map(|pending| pending.caller.take()).collect();

@@ -130,6 +130,25 @@ async fn every_call_in_flight_fails_at_once_when_the_node_goes_down(nodes: Nodes
 }
 
 #[remote]
+fn abort() {
+    std::process::abort()
+}
+
+/// The origin needs longer than the time limit of this call to find the line of the crash.
+#[peer_test]
+async fn a_call_to_a_node_that_has_crashed_does_not_time_out() -> peer::Result {
+    for connection in CONNECTIONS {
+        let peer = ct_peer!({ connection: connection }).await?;
+        let pid = peer.os_pid().unwrap();
+        peer.cast(abort, ());
+        ended(pid).await;
+        let error = peer.call(sum, (1, 2)).timeout(Duration::ZERO).await.unwrap_err();
+        assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
+    }
+    Ok(())
+}
+
+#[remote]
 fn hold_here(port: u16) {
     hold(port);
 }

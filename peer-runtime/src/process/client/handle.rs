@@ -123,6 +123,12 @@ impl Process {
         self.exit.borrow().is_some()
     }
 
+    /// Whether the process has exited, or the kernel is ending it. Unlike [`condition`](Self::condition), this never
+    /// inspects its threads.
+    pub(crate) fn is_exiting(&self) -> bool {
+        self.has_ended() || self.is_here() && processes::is_exiting(self.pid)
+    }
+
     /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
     /// knows before the keeper does.
     pub(crate) fn condition(&self, look: Look) -> Condition {
