@@ -51,8 +51,8 @@ type Known = (&'static [&'static str], &'static str, bool);
 const DROPPED: &[&str] = &["Connection reset", "Connection closed", "Exceeded MaxStartups"];
 const REFUSED: &[&str] = &["Connection refused"];
 
-/// `ssh` reports a dropped connection also if its shell cannot find the proxy command.
-const NO_PROXY: Known = (&["not found"], "install the program that `ProxyCommand` names on this machine", false);
+/// `ssh` reports a dropped connection also if a shell cannot find its proxy command. It calls every proxy "UNKNOWN".
+const NO_PROXY: Known = (&["UNKNOWN port 65535"], "install the program that `ProxyCommand` names", false);
 
 /// The known launcher errors. The first entry whose message appears in the launcher's output is used.
 const SAID: &[Known] = &[
@@ -148,6 +148,13 @@ fn is_failed_write_of_ssh(line: &str) -> bool {
     line.contains("Connection to ") && line.trim_end().ends_with(": Broken pipe")
 }
 
+/// Whether a shell says that a program is missing, in the words of dash, bash or zsh.
+fn is_missing_program(line: &str) -> bool {
+    let Some((shell, message)) = line.split_once(':') else { return false };
+    let message = message.to_lowercase();
+    shell.ends_with("sh") && (message.contains("not found") || message.contains("no such file or directory"))
+}
+
 impl HostFailure {
     fn known(&self) -> Option<&'static Known> {
         // Ignore everything that Docker printed before a successful pull, because it does not explain the failure.
@@ -160,7 +167,7 @@ impl HostFailure {
             fits(*is_passing) && (is_said || *texts == DROPPED && said.lines().any(is_failed_write_of_ssh))
         };
         match SAID.iter().find(|known| matches(known)) {
-            Some((DROPPED, ..)) if self.launcher == "ssh" && matches(&NO_PROXY) => Some(&NO_PROXY),
+            Some((DROPPED, ..)) if matches(&NO_PROXY) && said.lines().any(is_missing_program) => Some(&NO_PROXY),
             known => known,
         }
     }
@@ -262,12 +269,39 @@ mod tests {
         }
     }
 
+    fn of_ssh(said: String) -> HostFailure {
+        let problem = HostProblem::Ended(Reason::Exited(255));
+        HostFailure { host: String::new(), launcher: "ssh".to_owned(), problem, said }
+    }
+
+    #[test]
+    fn a_missing_proxy_is_no_dropped_connection_under_any_shell() {
+        for missing in [
+            "/bin/sh: 1: exec: corkscrew: not found",
+            "/bin/bash: line 1: exec: corkscrew: not found",
+            "/bin/bash: line 1: /opt/corkscrew: No such file or directory",
+            "zsh:1: command not found: corkscrew",
+            "zsh:1: no such file or directory: /opt/corkscrew",
+        ] {
+            for dropped in ["Connection closed by UNKNOWN port 65535", "Connection to UNKNOWN port 65535: Broken pipe"]
+            {
+                let failure = of_ssh(format!("{missing}\n{dropped}\r\n"));
+                assert!(!failure.is_infrastructure() && failure.hint().unwrap().contains("ProxyCommand"), "{missing}");
+                #[cfg(hosts)]
+                assert_eq!(failure.retries(), 0, "{missing}");
+            }
+        }
+        for dropped in [
+            "bash: line 1: nvm: command not found\nConnection closed by 127.0.0.1 port 22",
+            "/home/a/.bashrc: line 3: nvm: command not found\nConnection closed by UNKNOWN port 65535",
+            "no such identity: /home/a/key: No such file or directory\nConnection closed by UNKNOWN port 65535",
+        ] {
+            assert!(of_ssh(dropped.to_owned()).is_infrastructure(), "{dropped}");
+        }
+    }
+
     #[test]
     fn a_dropped_connection_is_judged_alike_whether_ssh_was_reading_or_writing() {
-        let of_ssh = |said: String| {
-            let problem = HostProblem::Ended(Reason::Exited(255));
-            HostFailure { host: String::new(), launcher: "ssh".to_owned(), problem, said }
-        };
         for dropped in [
             "Connection closed by UNKNOWN port 65535\r\n",
             "banner exchange: Connection to UNKNOWN port 65535: Broken pipe\r\n",
@@ -275,10 +309,8 @@ mod tests {
         ] {
             let by_server = of_ssh(dropped.to_owned());
             assert!(by_server.is_infrastructure() && by_server.hint().unwrap().contains("MaxStartups"), "{dropped}");
-            let by_proxy = of_ssh(format!("/bin/sh: 1: exec: corkscrew: not found\n{dropped}"));
-            assert!(!by_proxy.is_infrastructure() && by_proxy.hint().unwrap().contains("ProxyCommand"), "{dropped}");
             #[cfg(hosts)]
-            assert_eq!((by_server.retries(), by_proxy.retries()), (12, 0), "{dropped}");
+            assert_eq!(by_server.retries(), 12, "{dropped}");
         }
         for other in ["cat: write error: Broken pipe", "banner exchange: Connection to ::1 port 80: invalid format"] {
             assert_eq!(of_ssh(other.to_owned()).hint(), None, "{other}");
