@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::process::Command;
+use std::time::Duration;
 
 use support::*;
 
@@ -11,7 +12,7 @@ fn verdicts(placement: &str, set: impl FnOnce(&mut Command) -> &mut Command) -> 
     // With the usual 256 slots, the containers of all tests would start at once, and starve each other's calls.
     without_harness(&mut command).env("PEER_JOBS", "16").env("XDG_RUNTIME_DIR", slots.path(""));
     command.args(["placed_suite::", "--include-ignored"]).env("PEER_PLACEMENT", placement);
-    let ran = run(set(&mut command)).failed();
+    let ran = run_within(Duration::from_secs(4 * 60), set(&mut command)).failed();
     // Other lines say that a test takes long.
     let is_verdict = |line: &&str| line.starts_with("test placed_suite::") && line.contains(" ... ");
     let verdicts: BTreeSet<_> = ran.stdout.lines().filter(is_verdict).map(str::to_owned).collect();
