@@ -71,7 +71,8 @@ impl PendingCall {
         self.caller.as_ref().and_then(|(deadline, _)| deadline.instant())
     }
 
-    /// Moves an earlier deadline to `later`. An internal query keeps its deadline, which limits the time for a report.
+    /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of a failed test waits
+    /// for it.
     fn postpone(&mut self, later: Deadline) {
         if let Some((deadline, _)) = &mut self.caller
             && &*self.name.function != QUESTION

@@ -126,7 +126,7 @@ impl Process {
     /// Whether the process has exited, or the kernel is ending it. Unlike [`condition`](Self::condition), this never
     /// inspects its threads.
     pub(crate) fn is_exiting(&self) -> bool {
-        self.has_ended() || self.is_here() && processes::is_exiting(self.pid)
+        self.has_ended() || self.is_here() && (os::is_dumping_core(self.pid) || processes::is_exiting(self.pid))
     }
 
     /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
