@@ -20,3 +20,4 @@ mod portable;
 pub use portable::*;
 
 pub mod byte_vec;
+pub mod downcast;

@@ -40,6 +40,13 @@ pub trait Checker: Sized + 'static {
         vec![&operation.key]
     }
 
+    /// Finds the `earlier` operations with an unknown outcome of which `reads` show only a part. Returns the keys of the
+    /// missing parts.
+    #[doc(hidden)]
+    fn keys_of_missing_parts<'a>(_earlier: &'a [Op<Self>], _reads: &[Op<Self>]) -> Vec<&'a str> {
+        Vec::new()
+    }
+
     /// Formats an operation for a report.
     #[doc(hidden)]
     fn describe(input: &Self::Input, output: Option<&Self::Output>) -> String;

@@ -58,6 +58,10 @@ impl Checker for Lists {
         operation.input.iter().map(Step::key).collect()
     }
 
+    fn keys_of_missing_parts<'a>(earlier: &'a [Op<Self>], reads: &[Op<Self>]) -> Vec<&'a str> {
+        transaction::keys_of_missing_appends(earlier, reads)
+    }
+
     fn describe(steps: &Vec<Step>, lists: Option<&Vec<Vec<u64>>>) -> String {
         transaction::describe(steps, lists.map_or(&[], Vec::as_slice))
     }

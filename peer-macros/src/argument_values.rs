@@ -4,7 +4,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use proc_macro2::{Ident, Span, TokenStream};
+use proc_macro2::{Delimiter, Ident, Span, TokenStream, TokenTree};
 use quote::quote;
 use syn::parse::Parser as _;
 use syn::punctuated::Punctuated;
@@ -119,10 +119,11 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
             let names = &argument.value;
             quote!(&#names)
         }
+        "allow" => warnings(argument, errors)?,
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
-        "disks" | "exclusive" | "network" | "fillable" | "own_dirs" | "sequence" => quote!(true),
+        "disks" | "exclusive" | "network" | "fillable" | "own_dirs" | "sequence" | "strict" => quote!(true),
         "everywhere" | "parallel" | "crate" => return None,
         _ => return repeat(&name, argument, errors),
     };
@@ -159,6 +160,46 @@ fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) 
         );
     }
     Some(quote!(versions: &[#list],))
+}
+
+/// The variants of `peer::Warning`.
+const WARNINGS: [&str; 13] = [
+    "Exit",
+    "Stop",
+    "Crash",
+    "Panic",
+    "Child",
+    "Sanitizer",
+    "Leak",
+    "Inspection",
+    "Answer",
+    "History",
+    "Fault",
+    "Exploration",
+    "Files",
+];
+
+/// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.
+fn warnings(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {
+    let list = match argument.value.clone().into_iter().collect::<Vec<_>>().as_slice() {
+        [TokenTree::Group(list)] if list.delimiter() == Delimiter::Bracket => list.stream(),
+        _ => argument.value.clone(),
+    };
+    let Ok(names) = Punctuated::<LitStr, Token![,]>::parse_terminated.parse2(list) else {
+        errors.at(argument, format!("write `{}`", argument.example));
+        return None;
+    };
+    let (private, mut kinds) = (path::private(), Vec::new());
+    for name in names {
+        match WARNINGS.iter().find(|known| known.to_lowercase() == name.value()) {
+            Some(kind) => kinds.push(Ident::new(kind, Span::call_site())),
+            None => {
+                let all = WARNINGS.map(|known| format!("\"{}\"", known.to_lowercase())).join(", ");
+                errors.at(&name, format!("unknown kind of warning: the kinds are {all}"));
+            }
+        }
+    }
+    Some(quote!(&[#(#private::Warning::#kinds),*]))
 }
 
 fn shuffle(argument: &Argument, errors: &mut Errors) -> Option<TokenStream> {

@@ -10,10 +10,12 @@ use crate::arguments::Arguments;
 use crate::errors::Errors;
 use crate::{argument_values, hook, path};
 
+const WARNINGS: [&str; 2] = ["strict", "allow = [\"panic\"]"];
+
 pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
     let known = ["parallel", "sequence", "shuffle[ = 42]", "timetrap = \"30s\"", "weight = 3", "network", path::CRATE];
-    let known = [&known[..], &argument_values::REPEATS];
+    let known = [&known[..], &WARNINGS, &argument_values::REPEATS];
     let arguments = Arguments::read("#[peer_group]", arguments, &known.concat(), &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     if let (Some(sequence), Some(_)) = (arguments.get("sequence"), arguments.get("parallel")) {
@@ -69,7 +71,7 @@ fn module(input: ParseStream<'_>) -> syn::Result<(TokenStream, Ident, Group)> {
 pub(crate) fn expand_suite(input: TokenStream) -> TokenStream {
     let (face, arguments) = path::split_face(input);
     let mut errors = Errors::default();
-    let known = ["timetrap = \"30s\"", "weight = 3", "network"];
+    let known = [&["timetrap = \"30s\"", "weight = 3", "network"][..], &WARNINGS].concat();
     let arguments = Arguments::read("peer::main!", arguments, &known, &mut errors);
     let fields = argument_values::fields(&arguments, &mut errors);
     if fields.is_empty() {

@@ -14,7 +14,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path, prints};
 
-const KNOWN: [&str; 19] = [
+const KNOWN: [&str; 21] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -24,6 +24,8 @@ const KNOWN: [&str; 19] = [
     "worker_threads = 2",
     "leaks = \"fail\"",
     "crashes = \"report\"",
+    "strict",
+    "allow = [\"panic\"]",
     "each = start_member",
     "retries = 2",
     "weight = 8",

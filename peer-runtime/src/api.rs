@@ -1,5 +1,9 @@
-//! The start options, the events that a peer reports, and the rules that decide whether a peer's exit fails the test.
+//! The start options, the events that a peer reports, and the rules that decide whether an incident fails the test.
 
+pub(crate) mod answer;
+pub(crate) mod ending;
+pub(crate) mod incident;
+pub(crate) mod incidents;
 pub(crate) mod look;
 pub(crate) mod observation;
 pub(crate) mod options;
@@ -7,3 +11,4 @@ pub(crate) mod owner;
 pub(crate) mod peer_ip;
 pub(crate) mod unexpected_exit;
 pub(crate) mod verdict;
+pub(crate) mod warning;

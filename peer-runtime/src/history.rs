@@ -44,6 +44,6 @@ pub use peer_history::{
     Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput, LogOutput, Model,
     Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput, Step, Verdict,
 };
-pub(crate) use recording::{Recording, violation};
+pub(crate) use recording::{Changes, Recording, violation};
 pub use request_error::RequestError;
 pub use workload::Workload;

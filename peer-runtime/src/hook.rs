@@ -45,6 +45,8 @@ impl Extension for Runtime {
         }
         #[cfg(feature = "test")]
         scope::find_plain_tests(harness::plain_test_scope);
+        #[cfg(feature = "faults")]
+        crate::nemesis::watch_histories();
     }
 
     fn mailboxes(&self) -> Option<Arc<Mailboxes>> {

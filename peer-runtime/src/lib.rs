@@ -84,6 +84,7 @@ pub use api::options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
     Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
+pub use api::warning::Warning;
 pub use diag::state::PeerState;
 #[cfg(feature = "test")]
 pub use harness::{Member, Rank, TestStatus, comment, skip};
@@ -93,7 +94,7 @@ pub use peer_node::{
     Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
     block_on, mailbox,
 };
-pub use scope::{Entered, Nodes, Scope, eventually, free_port, priv_dir, scope, start, start_link};
+pub use scope::{Entered, Nodes, Scope, allow, eventually, free_port, priv_dir, scope, start, start_link};
 #[cfg(feature = "test")]
 pub use scope::{TestWriter, test_writer};
 #[cfg(feature = "faults")]

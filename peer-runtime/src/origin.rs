@@ -4,6 +4,7 @@
 //! [`Owner`](crate::api::owner::Owner) of a peer.
 
 mod address;
+mod announcements;
 mod backtraces;
 mod barrier;
 mod boot;
@@ -31,6 +32,7 @@ mod handle;
 mod heartbeat;
 mod identity;
 mod incarnation;
+mod journal;
 mod kind;
 pub(crate) mod last_output;
 mod leaks;
@@ -43,7 +45,6 @@ mod line_wait;
 mod link;
 mod link_probe;
 mod location;
-mod output;
 mod own_files;
 mod pause;
 mod peer;
@@ -56,7 +57,6 @@ mod restart;
 pub(crate) mod returned_error;
 mod scoped_names;
 mod send;
-mod spool;
 mod state_machine;
 #[cfg(feature = "faults")]
 mod stopped_files;
@@ -83,5 +83,6 @@ pub(crate) use send::post;
 pub(crate) use timeline::ActivityKind;
 #[cfg(feature = "test")]
 pub(crate) use {
-    backtraces::attach, condition::look_for_end, describe::Description, handle::AfterRestart, leaks::remove_host,
+    backtraces::attach, condition::come_to_rest, condition::look_for_end, describe::Description, handle::AfterRestart,
+    leaks::remove_host,
 };

@@ -3,6 +3,7 @@
 pub use peer_node::__private::*;
 
 pub use crate::api::options::{Argument, Connection, Crashes, Displayed, PeerDown, StartOptions};
+pub use crate::api::warning::Warning;
 #[cfg(feature = "harness")]
 pub use crate::harness::main;
 #[cfg(feature = "test")]

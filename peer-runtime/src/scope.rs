@@ -2,6 +2,8 @@
 //! any test uses the root scope, which lasts as long as the process.
 
 mod barriers;
+#[cfg(feature = "test")]
+mod conclusion;
 pub(crate) mod console;
 mod current;
 mod events;
@@ -9,7 +11,6 @@ mod eventually;
 mod handle;
 #[cfg(feature = "faults")]
 mod healing;
-mod incidents;
 pub(crate) mod lane;
 #[cfg(feature = "faults")]
 mod nested;
@@ -19,7 +20,6 @@ mod nodes;
 #[cfg(feature = "test")]
 mod panics;
 mod peers;
-mod printed_panics;
 mod program;
 #[cfg(feature = "faults")]
 pub(crate) mod progress;
@@ -33,7 +33,7 @@ mod survivors;
 #[cfg(feature = "test")]
 mod test_output;
 
-pub use current::{Entered, free_port, priv_dir, scope, start, start_link};
+pub use current::{Entered, allow, free_port, priv_dir, scope, start, start_link};
 pub(crate) use current::{barrier_gate, has_peer_tests, mailboxes, note};
 pub use eventually::eventually;
 pub use handle::Scope;
@@ -45,11 +45,11 @@ pub(crate) use settle::take_panic;
 pub use test_output::{Printed, TestWriter, test_writer};
 #[cfg(feature = "test")]
 pub(crate) use {
+    conclusion::{Conclusion, Occasion},
     console::{Line, LineKind, Show},
     current::{find_plain_tests, has_entered, mark_thread_of_test, root},
     handle::Attachment,
     panics::Panicked,
-    printed_panics::PrintedPanic,
     program::{end_by_harness, let_harness_end},
     settle::{settle, settle_fully, settle_test, unknown_crash},
     stale::stale_handles,

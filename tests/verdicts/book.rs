@@ -30,7 +30,7 @@ pub(crate) fn table() -> Vec<Row> {
         let methods = cells.next().unwrap().split('`').skip(1).step_by(2).map(str::to_owned).collect();
         let verdict = |cell| match cell {
             "passes" => Verdict::Passes,
-            "passes with a line" => Verdict::PassesWithLine,
+            "warns" => Verdict::PassesWithLine,
             "fails" => Verdict::Fails,
             other => panic!("the table has the unknown verdict `{other}`"),
         };

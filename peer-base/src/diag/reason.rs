@@ -52,6 +52,13 @@ impl Reason {
     pub fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
     }
+
+    /// Whether the process died from a processor trap, or from another signal that reports its own error, such as
+    /// SIGABRT.
+    #[doc(hidden)]
+    pub fn is_crash_signal(&self) -> bool {
+        matches!(self, Self::Killed(signal) if os::is_crash_signal(*signal))
+    }
 }
 
 impl fmt::Display for Reason {

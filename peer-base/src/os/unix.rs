@@ -18,7 +18,7 @@ pub use exit::{at_exit, exit_now};
 pub use search::find;
 pub use signals::reset_signals;
 pub use signals::{dumps_core, handles, ignore_sigpipe};
-pub(crate) use signals::{is_trap, signal_name};
+pub(crate) use signals::{is_crash_signal, is_trap, signal_name};
 pub use start::Constructor;
 pub(crate) use start::remove_variable;
 pub use start::{Start, before_main, set_variable};

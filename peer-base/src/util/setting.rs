@@ -17,6 +17,7 @@ const SWITCHES: &[&str] = &[
     "PEER_KEEP_DIRS",
     "PEER_NET_FILTER",
     "PEER_OTP",
+    "PEER_STRICT",
     "PEER_TRACE",
 ];
 

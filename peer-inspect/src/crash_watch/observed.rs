@@ -40,7 +40,7 @@ pub(super) struct Delivery {
 pub(super) struct Site {
     sample: Sample,
     is_fault: bool,
-    is_overflow: bool,
+    pub(super) is_overflow: bool,
 }
 
 impl Observed {

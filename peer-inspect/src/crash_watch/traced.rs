@@ -142,9 +142,10 @@ impl CrashWatch {
         let stuck =
             self.looks.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
         let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
-        let (found, report) = oneshot::channel();
+        let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
-        io_thread::within(Deadline::after(NAMES), report).await.map_or(Some(CrashReport::overdue()), Result::ok)
+        let overdue = CrashReport { is_overflow, ..CrashReport::overdue() };
+        io_thread::within(Deadline::after(NAMES), report).await.map_or(Some(overdue), Result::ok)
     }
 }
 

@@ -36,6 +36,8 @@ pub enum Condition {
     InCrashHandler(i32),
     /// The process is certain to exit.
     Ending,
+    /// The process could not be inspected.
+    Unknown,
 }
 
 /// Whether an executable contains Rust code and a symbol table, and was built without a sanitizer.

@@ -10,13 +10,32 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 
-use crate::api::verdict::Observation;
-
 #[cfg(feature = "test")]
 mod polling;
 
 #[cfg(feature = "faults")]
 pub(crate) use polling::Consuming;
+
+/// Information about a process that the test's own code has received.
+///
+/// The results of these operations tell the test nothing: stopping, killing, signalling, pausing or restarting a peer,
+/// and writing to its input.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Observation {
+    /// `gone()` returned why the peer is down.
+    Reason,
+    /// `state()` returned why the peer is down.
+    State,
+    /// The test called `exit_status()` after the peer had exited.
+    ExitStatus,
+    /// The test read the output of the peer, or ended its input.
+    Output,
+    /// An operation failed because the peer is down: a remote call, a wait for a line of output, or a wait at a
+    /// barrier.
+    Error,
+    /// The test tried to stop, kill, signal or restart the process, whether or not that request arrived in time.
+    Attempt,
+}
 
 /// The test's observations about one peer process, each with the time of its first occurrence.
 #[derive(Debug, Default)]

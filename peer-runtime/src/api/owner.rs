@@ -4,18 +4,16 @@
 //! The modules `origin` and `node` do not depend on scopes. They reach their owner only through these traits.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::Message;
 
+use crate::api::incidents::Incidents;
 use crate::api::observation::Observations;
-use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::caveat::Caveat;
 #[cfg(feature = "faults")]
 use crate::diag::fault_band::FaultBand;
-use crate::diag::leak::Leak;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
 pub(crate) trait PeerEvents: Send + Sync {
@@ -39,16 +37,8 @@ pub(crate) enum PeerEvent<'a> {
     #[cfg(feature = "faults")]
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "only a simulated disk sends it"))]
     Band(&'a FaultBand),
-    /// The peer leaked a process. The leak is already noted on the peer's console.
-    Leaked(Leak),
-    /// The peer is linked, and exited unexpectedly.
-    Exited(Arc<UnexpectedExit>),
-    /// The peer is not linked, and has crashed.
-    UnlinkedCrash(Arc<UnexpectedExit>),
-    /// A call to the peer returned a panic that happened at this source location.
-    PanicReceived(&'a str),
-    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. `report` describes the exit.
-    Crashed { report: String, at: Instant, is_trap: bool },
+    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
+    Crashed(String),
     /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
     /// The warning is printed even if the test passes.
     Caveat(Caveat),
@@ -58,6 +48,8 @@ pub(crate) enum PeerEvent<'a> {
 }
 
 pub(crate) trait Owner: PeerEvents + BarrierGate {
+    fn incidents(&self) -> &Incidents;
+
     /// Whether the test's own code will see an error that is returned to the current caller.
     fn errors_reach_test(&self) -> bool;
 }

@@ -1,12 +1,13 @@
-//! The record of a process that exited without being asked to, or that failed while it was stopping.
+//! The record of a process that exited without being asked to, or that did not stop as usual.
 
 use std::fmt;
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::api::observation::Observations;
-use crate::api::options::Crashes;
-use crate::api::verdict::{self, Cause, Ending, Facts, Observation, Verdict};
+use crate::api::ending::{Cause, Ending};
+use crate::api::observation::{Observation, Observations};
+use crate::api::verdict::{self, Bond, Context, End, Facts, Traits, Verdict};
+use crate::api::warning::Policy;
 use crate::diag::explanation::{Explanation, explained};
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test requested.
@@ -18,18 +19,32 @@ pub(crate) struct UnexpectedExit {
     pub(crate) explanation: Option<Explanation>,
     /// When the process began to exit.
     pub(crate) at: Instant,
-    pub(crate) is_tool: bool,
-    /// The policy for crashes, if the options of the peer set one.
-    pub(crate) policy: Option<Crashes>,
+    pub(crate) peer: Traits,
     pub(crate) observations: Arc<Observations>,
 }
 
 impl UnexpectedExit {
-    /// Decides how the exit affects the test, given what the test has observed so far. `default` is the test's crash
-    /// policy, which applies if the peer has no policy of its own.
-    pub(crate) fn verdict(&self, is_late: bool, default: Crashes) -> Verdict {
-        let (observed, policy) = (&self.observations.until(Instant::now()), self.policy.unwrap_or(default));
-        verdict::judge(Facts { ending: &self.ending, is_tool: self.is_tool, is_late, observed, policy })
+    /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
+    pub(crate) fn with_facts<T>(&self, time: Instant, is_late: bool, decide: impl FnOnce(End<'_>) -> T) -> T {
+        decide(End { ending: &self.ending, peer: self.peer, is_late, observed: &self.observations.until(time) })
+    }
+
+    /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
+    pub(crate) fn plain_verdict(&self, time: Instant) -> Verdict {
+        let peer = Traits { bond: Bond::Linked, crashes: None, ..self.peer };
+        self.with_facts(time, false, |end| {
+            verdict::judge(Facts::End(End { peer, ..end }), Context::Test, Policy::default())
+        })
+    }
+
+    /// Whether this is a crash of which the test knows nothing.
+    pub(crate) fn is_unknown_crash(&self) -> bool {
+        self.plain_verdict(Instant::now()) == Verdict::Fails(None)
+    }
+
+    /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
+    pub(crate) fn is_result(&self) -> bool {
+        self.peer.is_tool && !self.is_crash() || self.with_facts(Instant::now(), false, |end| end.is_result())
     }
 
     /// The source location of the fatal panic or crash.
@@ -43,7 +58,7 @@ impl UnexpectedExit {
     }
 
     pub(crate) fn was_stopping(&self) -> bool {
-        self.ending.cause() == Cause::FailedStop
+        matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
@@ -55,17 +70,11 @@ impl UnexpectedExit {
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
     /// not noticed.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
-        let observed = self.observations.until(time);
-        let facts = Facts {
-            ending: &self.ending,
-            is_tool: self.is_tool,
-            is_late: false,
-            observed: &observed,
-            policy: Crashes::Fail,
-        };
         let is_unknown = match self.is_crash() {
-            true => verdict::judge(facts) == Verdict::Fails,
-            false => observed.iter().all(|seen| *seen == Observation::Output),
+            true => self.plain_verdict(time) == Verdict::Fails(None),
+            false => {
+                self.observations.until(time).iter().all(|it| matches!(it, Observation::Output | Observation::Attempt))
+            }
         };
         self.at <= time && is_unknown
     }

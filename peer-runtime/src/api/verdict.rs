@@ -1,176 +1,241 @@
-//! Decides how a peer's exit affects the result of its test.
+//! Decides how an incident affects the result of its test.
 //!
-//! [`judge`] is the only place that decides this, and it reads only recorded facts. The book has the same rules as a
-//! table, in `docs/src/crashes.md`.
-
-use std::time::Duration;
+//! [`judge`] is the only place that decides this, and it reads only recorded facts. An incident is silent only if a rule
+//! here says that the test has asked for it. The book has the same rules as tables, in `docs/src/crashes.md`.
 
 use peer_base::diag::reason::Reason;
 
-use crate::api::options::{Crashes, Signal};
+use crate::api::ending::{Cause, Ending};
+use crate::api::observation::Observation;
+use crate::api::options::Crashes;
+use crate::api::warning::{Policy, Warning};
 
-/// The exit reason of a process that SIGKILL killed.
-pub(crate) const KILLED: Reason = Reason::Killed(9);
-
-/// The exit reasons that count as success after a graceful stop request. Death by SIGTERM is included, because the
-/// request may have been sent as SIGTERM.
-const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Exited(128 + 15)];
-
-/// How a process exited, and which requests (signal, kill or stop) it had received before it exited.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ending {
-    /// The exit status, or the failure that made the origin give up on the process.
-    pub(crate) exit: Reason,
-    pub(crate) requests: Requests,
-}
-
-/// The requests that reached a process before it began to exit. Later requests are not recorded, so they cannot excuse
-/// a crash.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Requests {
-    /// The signals that the test sent, each once.
-    pub(crate) signals: Vec<Signal>,
-    /// Whether the test killed the process, or cut its power.
-    pub(crate) kill: bool,
-    pub(crate) stop: Option<StopRequest>,
-    /// Whether a fault allowed the process to end in any way.
-    pub(crate) may_end: bool,
-}
-
-/// A request to stop a peer, made by the test or because the scope ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StopRequest {
-    /// `Reason::Stopped` or `Reason::ScopeEnded`.
-    pub(crate) why: Reason,
-    /// Whether the process must end successfully and in time.
-    pub(crate) must_succeed: bool,
-    /// Whether the node announced that it is calling `exit` in response to the request.
-    pub(crate) has_halted: bool,
-    /// The time limit that the process exceeded, if it was killed for not stopping in time.
-    pub(crate) exceeded: Option<Duration>,
-}
-
-/// The cause of a process exit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cause {
-    Requested,
-    /// The process exited with status 0 without being asked to.
-    Finished,
-    Crash,
-    /// The process was asked to stop, and failed while stopping.
-    FailedStop,
-}
-
-impl Ending {
-    pub(crate) fn cause(&self) -> Cause {
-        match (&self.requests.stop, &self.exit) {
-            _ if self.is_by_kill() || self.is_by_signal() || self.requests.may_end => Cause::Requested,
-            // The origin itself stopped the process, because the command that checks its readiness could not run.
-            (_, Reason::Stopped) => Cause::Requested,
-            (None, Reason::Exited(0)) => Cause::Finished,
-            (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
-            // A processor trap, such as SIGSEGV, makes the stop fail. This rule does not apply if the node had already
-            // begun to call `exit`. `exit` runs the destructors of C libraries while other threads still use those
-            // libraries, so a trap at that point is not the node's fault.
-            (Some(stop), exit) if exit.is_trap() && !stop.has_halted => Cause::FailedStop,
-            (Some(stop), exit) if stop.must_succeed && !GRACEFUL.contains(exit) => Cause::FailedStop,
-            (Some(_), _) => Cause::Requested,
-        }
-    }
-
-    /// The reason to report in the peer's `Down` state.
-    pub(crate) fn reason(&self) -> &Reason {
-        match &self.requests.stop {
-            Some(stop) if !self.is_by_kill() && !matches!(self.exit, Reason::HostLost(_)) => &stop.why,
-            _ => &self.exit,
-        }
-    }
-
-    pub(crate) fn is_by_kill(&self) -> bool {
-        self.requests.kill && self.exit == KILLED
-    }
-
-    fn is_by_signal(&self) -> bool {
-        self.requests.signals.iter().any(|signal| {
-            let number = signal.native().as_raw();
-            match self.exit {
-                Reason::Killed(by) => by == number,
-                // The process handled a termination signal, and exited by itself.
-                Reason::Exited(0) | Reason::ConnectionClosed => {
-                    matches!(signal, Signal::Int | Signal::Quit | Signal::Term)
-                }
-                // A shell reports death by a signal as exit status 128 plus the signal number.
-                Reason::Exited(status) => status == 128 + number,
-                _ => false,
-            }
-        })
-    }
-}
-
-/// Information about a peer that the test's own code has received.
-///
-/// The results of these operations never count as observations: stopping, killing, signalling, pausing or restarting a
-/// peer, and writing to its input.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Observation {
-    /// `gone()` or `state()` returned why the peer is down.
-    Reason,
-    /// The test called `exit_status()` after the peer had exited.
-    ExitStatus,
-    /// The test read the output of the peer, or ended its input.
-    Output,
-    /// An operation failed because the peer is down: a remote call, a wait for a line of output, or a wait at a
-    /// barrier.
-    Error,
-}
-
-/// All facts that determine the verdict on one process exit.
+/// All facts about one incident.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Facts<'a> {
+pub(crate) enum Facts<'a> {
+    End(End<'a>),
+    /// A process printed the report of a panic, an exception or a crash.
+    Printed(Printed),
+    /// Any other incident, which is a warning of this kind.
+    Other(Warning),
+}
+
+/// The facts about the end of a process.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct End<'a> {
     pub(crate) ending: &'a Ending,
+    pub(crate) peer: Traits,
+    /// Whether the process began to exit after its scope had started to end.
+    pub(crate) is_late: bool,
+    /// In the order of their first occurrence.
+    pub(crate) observed: &'a [Observation],
+}
+
+/// What the options and the phase of a peer contribute to the verdict on its end.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Traits {
+    pub(crate) bond: Bond,
     /// Whether the peer is a tool, which means that it has the option `program` but not `ready`. The exit status of a
     /// tool is a result for the test to read.
     pub(crate) is_tool: bool,
-    /// Whether the process began to exit after its scope had started to end.
-    pub(crate) is_late: bool,
-    pub(crate) observed: &'a [Observation],
-    pub(crate) policy: Crashes,
+    /// The peer's own option `crashes`.
+    pub(crate) crashes: Option<Crashes>,
 }
 
-/// How a peer's exit affects a test that otherwise passes.
+/// How the end of a peer reaches its scope.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Bond {
+    /// The peer was in its first boot, so its start returns an error.
+    Starting,
+    Unlinked,
+    /// Linked, but with a value of OTP's option `peer_down` that lets the scope go on.
+    Loose,
+    Linked,
+    /// Linked with `PeerDown::Crash`: the end of the peer takes its scope down at once.
+    Fatal,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Printed {
+    pub(crate) kind: Warning,
+    /// Whether the test received this panic as the error of a call.
+    pub(crate) is_received: bool,
+    /// Whether the process died of it. That end is an incident of its own.
+    pub(crate) is_fatal: bool,
+    /// Whether a Rust panic is what the process printed.
+    pub(crate) is_rust_panic: bool,
+    /// The peer's own option `crashes`.
+    pub(crate) crashes: Option<Crashes>,
+}
+
+/// What was running when the incident happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only a test can be running"))]
+pub(crate) enum Context {
+    Test,
+    /// A nemesis that has the peer among its nodes.
+    Nemesis,
+    /// The check of a crash state, in an exploration.
+    Recovery,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    NoCrash,
-    /// The test has read the exit reason or the exit status, so it knows about the crash.
-    Expected,
-    /// The test saw the crash only as a failed call or wait. The test passes, and prints a line about the crash.
-    Excused,
-    /// The crash policy lets the test pass without reporting the crash.
-    Ignored,
-    /// The crash policy lets the test pass, but a line reports the crash.
-    Reported,
-    Fails,
+    /// The test has requested, read or allowed the incident.
+    Asked,
+    Warns(Concern),
+    /// The incident fails the test. If it does so only because the policy forbids a warning, this holds that warning.
+    Fails(Option<Concern>),
 }
 
-/// Decides the verdict on an exit. The first matching rule wins.
-pub(crate) fn judge(facts: Facts<'_>) -> Verdict {
-    let Facts { ending, is_tool, is_late, observed, policy } = facts;
-    let (cause, has) = (ending.cause(), |observation| observed.contains(&observation));
-    match cause {
-        Cause::Requested | Cause::Finished => Verdict::NoCrash,
-        // Ignore an exit during the end of the scope, unless it is a processor trap such as SIGSEGV. All peers stop at
-        // the same time then, so a peer may fail just because another peer has already exited.
-        _ if is_late && !ending.exit.is_trap() => Verdict::NoCrash,
-        _ if is_tool && has(Observation::Output) && matches!(ending.exit, Reason::Exited(_)) => Verdict::NoCrash,
-        _ if has(Observation::ExitStatus) => Verdict::Expected,
-        // If the test has read the reason why the peer is down, a crash counts as expected, but a failed stop does not.
-        // After a failed stop, that reason says only that the peer was stopped, so it does not tell the test about the
-        // failure.
-        Cause::Crash if has(Observation::Reason) => Verdict::Expected,
-        _ if policy == Crashes::Ignore => Verdict::Ignored,
-        Cause::Crash if has(Observation::Error) => Verdict::Excused,
-        _ if policy == Crashes::Report => Verdict::Reported,
-        Cause::Crash | Cause::FailedStop => Verdict::Fails,
+/// Why an incident is a warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Concern {
+    UnreadExit,
+    UnusualStop,
+    /// All peers stop together at the end of a scope, so one may fail just because another one has gone.
+    InFinalStop,
+    InFirstBoot,
+    Unlinked,
+    SeenOnlyAsError,
+    /// The test read the end only after it had tried to cause another one.
+    NotAsRequested,
+    /// The option `crashes` or `peer_down` keeps the crash from failing the test.
+    Tolerated,
+    Other(Warning),
+}
+
+impl Concern {
+    pub(crate) fn kind(self) -> Warning {
+        match self {
+            Self::UnreadExit => Warning::Exit,
+            Self::UnusualStop | Self::InFinalStop => Warning::Stop,
+            Self::InFirstBoot | Self::Unlinked | Self::SeenOnlyAsError | Self::NotAsRequested | Self::Tolerated => {
+                Warning::Crash
+            }
+            Self::Other(kind) => kind,
+        }
+    }
+}
+
+pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Verdict {
+    let verdict = match facts {
+        Facts::End(end) => of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes)),
+        Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
+        Facts::Other(kind) => Verdict::Warns(Concern::Other(kind)),
+    };
+    let Verdict::Warns(concern) = verdict else { return verdict };
+    match concern.kind() {
+        Warning::Leak if policy.forbids_leaks => Verdict::Fails(Some(concern)),
+        kind if policy.allows(kind) => Verdict::Asked,
+        _ if policy.is_strict => Verdict::Fails(Some(concern)),
+        _ => verdict,
+    }
+}
+
+const FAILS: Verdict = Verdict::Fails(None);
+
+/// The first matching rule wins.
+fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Verdict {
+    let (cause, unread) = (end.ending.cause(), end.if_unread());
+    match (end.reading(), unread) {
+        _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
+        _ if end.takes_scope_down() => FAILS,
+        // A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
+        (reading, FAILS) if context == Context::Recovery => match (reading, &end.ending.exit) {
+            (Some(_), Reason::Exited(_)) => Verdict::Asked,
+            _ => FAILS,
+        },
+        (Some(Reading::Expected), _) => Verdict::Asked,
+        _ if crashes == Crashes::Ignore => Verdict::Asked,
+        (Some(Reading::AfterOwnAttempt), _) => Verdict::Warns(Concern::NotAsRequested),
+        (_, FAILS) if cause == Cause::Crash && end.has(Observation::Error) => Verdict::Warns(Concern::SeenOnlyAsError),
+        (_, FAILS) if crashes == Crashes::Report => Verdict::Warns(Concern::Tolerated),
+        (_, FAILS) if end.peer.bond == Bond::Loose && end.peer.crashes.is_none() => Verdict::Warns(Concern::Tolerated),
+        (None, unread) => unread,
+    }
+}
+
+fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Verdict {
+    match printed.kind {
+        // No test expects a memory error by expecting an exit.
+        Warning::Sanitizer => Verdict::Warns(Concern::Other(Warning::Sanitizer)),
+        _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
+        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Verdict::Asked,
+        kind => Verdict::Warns(Concern::Other(kind)),
+    }
+}
+
+/// How the test has read the end of a process.
+#[derive(Clone, Copy)]
+enum Reading {
+    Expected,
+    /// The test had tried to end the process, so it expected the effect of that attempt, and not a crash.
+    AfterOwnAttempt,
+}
+
+impl End<'_> {
+    /// The verdict if the test has not read the end, and has set no policy. The first matching rule wins.
+    fn if_unread(&self) -> Verdict {
+        let (Ending { exit, is_announced, .. }, Traits { bond, is_tool, .. }) = (self.ending, self.peer);
+        match self.ending.cause() {
+            Cause::Requested => Verdict::Asked,
+            Cause::Finished if is_tool || self.is_late => Verdict::Asked,
+            // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
+            _ if bond == Bond::Starting => match *is_announced || matches!(exit, Reason::Killed(_)) {
+                true => Verdict::Warns(Concern::InFirstBoot),
+                false => Verdict::Asked,
+            },
+            Cause::Finished => Verdict::Warns(Concern::UnreadExit),
+            Cause::UnusualStop => Verdict::Warns(Concern::UnusualStop),
+            _ if self.may_follow_final_stop() => Verdict::Warns(Concern::InFinalStop),
+            _ if self.is_result() => Verdict::Warns(Concern::UnreadExit),
+            _ if bond == Bond::Unlinked => Verdict::Warns(Concern::Unlinked),
+            Cause::Crash | Cause::FailedStop => FAILS,
+        }
+    }
+
+    fn reading(&self) -> Option<Reading> {
+        let (cause, attempt) = (self.ending.cause(), self.observed.iter().position(|it| *it == Observation::Attempt));
+        // After a stop, the reason says only that the peer was stopped.
+        let shows_exit = matches!(cause, Cause::Crash | Cause::Finished);
+        let mut readings = self.observed.iter().enumerate().filter(|(_, observation)| match observation {
+            Observation::ExitStatus => true,
+            Observation::Reason | Observation::State => shows_exit,
+            Observation::Output | Observation::Error | Observation::Attempt => false,
+        });
+        // Code that restarts whatever is down also reads the state first, and expects no crash signal.
+        let is_expected = |(at, observation): (usize, &Observation)| match attempt {
+            Some(_) if *observation == Observation::State && self.ending.exit.is_crash_signal() => false,
+            attempt => attempt.is_none_or(|attempt| at < attempt),
+        };
+        readings.clone().next()?;
+        Some(if cause != Cause::Crash || readings.any(is_expected) {
+            Reading::Expected
+        } else {
+            Reading::AfterOwnAttempt
+        })
+    }
+
+    fn has(&self, observation: Observation) -> bool {
+        self.observed.contains(&observation)
+    }
+
+    /// Whether the end may be just a consequence of the stop of other peers.
+    fn may_follow_final_stop(&self) -> bool {
+        let is_in_final_stop = self.ending.requests.stop.as_ref().is_some_and(|stop| stop.why == Reason::ScopeEnded);
+        (self.is_late || is_in_final_stop) && !self.ending.exit.is_trap() && !self.ending.is_announced
+    }
+
+    /// Whether this is the exit status of a tool whose output the test reads.
+    pub(crate) fn is_result(&self) -> bool {
+        let Ending { exit, is_announced, .. } = self.ending;
+        self.peer.is_tool && self.has(Observation::Output) && matches!(exit, Reason::Exited(_)) && !is_announced
+    }
+
+    pub(crate) fn takes_scope_down(&self) -> bool {
+        let is_unasked = matches!(self.ending.cause(), Cause::Crash | Cause::Finished);
+        self.peer.bond == Bond::Fatal && is_unasked && !self.may_follow_final_stop()
     }
 }
 

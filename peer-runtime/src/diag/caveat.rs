@@ -12,11 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use peer_base::util::mutex::Mutex;
+use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::display;
-
-/// The maximum number of caveat lines that a test prints.
-const SHOWN: usize = 12;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Doubt {
@@ -34,8 +31,6 @@ pub(crate) enum Doubt {
     LaneAlone(String),
     /// A schedule file has `fault` begin during the faults `during`, but they were not in effect then.
     OverlapMissed { fault: String, during: String },
-    /// This node ended with status 0 while the nemesis ran.
-    NodeLeft(String),
     /// A node went down after the end of a custom fault that allowed it to, while another fault could have delayed it.
     LeftLate { node: String, fault: String, reason: String },
     /// This network fault did not affect any traffic.
@@ -54,8 +49,6 @@ pub(crate) enum Doubt {
     NothingAcknowledged,
     /// This file in the test's directory changed during the workload of an exploration, and is on no disk.
     StrayFile(PathBuf),
-    /// The caveat of one recovery check of an exploration.
-    InCheck(String),
     /// An exploration skipped this many crash states, including all states of `whole_syncs` syncs.
     StatesSkipped { states: usize, whole_syncs: usize },
     /// The nemesis injected power losses, but each one happened before any node had synced a file in its directory.
@@ -71,6 +64,22 @@ pub(crate) enum Doubt {
     FileNotCopied { node: String, path: PathBuf },
     /// A node did not stop when asked, and was killed with SIGKILL.
     Killed { node: String, why: Escalation },
+    /// A descendant of a node died of a crash signal.
+    CrashedChild { node: String, child: String, reason: Reason },
+    /// The origin could not find out whether a node was crashing, for the reason `why`.
+    NotInspected { node: String, why: &'static str },
+    /// A wait ended with an answer that may mean "not yet".
+    UnclearAnswer { wait: String, answer: String },
+}
+
+impl Doubt {
+    /// The name of the node, if the doubt is about a crash that the node may have had.
+    pub(crate) fn crashed_node(&self) -> Option<&str> {
+        match self {
+            Self::Killed { node, .. } | Self::CrashedChild { node, .. } | Self::NotInspected { node, .. } => Some(node),
+            _ => None,
+        }
+    }
 }
 
 /// The reason why a stop was escalated to SIGKILL.
@@ -119,7 +128,6 @@ impl fmt::Display for Doubt {
             Self::OverlapMissed { fault, during } => {
                 write!(f, "the fault `{fault}` of the nemesis did not overlap {during}, although its schedule says so")
             }
-            Self::NodeLeft(node) => write!(f, "`{node}` exited with status 0 while the nemesis ran"),
             Self::LeftLate { node, fault, reason } => write!(
                 f,
                 "`{node}` went down after `{fault}` had ended ({reason}); that is no crash only because another fault \
@@ -154,7 +162,6 @@ impl fmt::Display for Doubt {
                 "the exploration did not test {path:?}, because that file changed outside the node's directory; if the \
                  store writes it, give the store a relative path"
             ),
-            Self::InCheck(caveat) => write!(f, "in a check of the exploration, {caveat}"),
             Self::NothingAcknowledged => f.write_str(
                 "the workload of the exploration recorded no acknowledgement, so its check could not notice a lost write",
             ),
@@ -189,6 +196,9 @@ impl fmt::Display for Doubt {
                 )
             }
             Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
+            Self::CrashedChild { node, child, reason } => write!(f, "`{child}`, a child of `{node}`, was {reason}"),
+            Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),
+            Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }
     }
 }
@@ -207,60 +217,12 @@ impl Caveat {
         self.0.1.store(false, Ordering::Release);
     }
 
-    fn standing(&self) -> Option<&Doubt> {
+    pub(crate) fn doubt(&self) -> &Doubt {
+        &self.0.0
+    }
+
+    /// Returns the doubt, unless it was withdrawn.
+    pub(crate) fn standing(&self) -> Option<&Doubt> {
         self.0.1.load(Ordering::Acquire).then_some(&self.0.0)
-    }
-}
-
-/// The caveats of one test or group.
-#[derive(Debug, Default)]
-pub(crate) struct Caveats(Mutex<Vec<Caveat>>);
-
-impl Caveats {
-    pub(crate) fn add(&self, caveat: Caveat) {
-        let mut all = self.0.lock();
-        // Remove withdrawn caveats only when the vector is full, so that adding many caveats takes linear time.
-        if all.len() == all.capacity() {
-            all.retain(|caveat| caveat.standing().is_some());
-        }
-        all.push(caveat);
-    }
-
-    pub(crate) fn raise(&self, doubt: Doubt) -> Caveat {
-        let caveat = Caveat::new(doubt);
-        self.add(caveat.clone());
-        caveat
-    }
-
-    /// Removes all caveats, and returns one line for each distinct caveat that was not withdrawn.
-    pub(crate) fn take_lines(&self) -> Vec<String> {
-        let all = std::mem::take(&mut *self.0.lock());
-        let mut seen = std::collections::HashSet::new();
-        let mut lines: Vec<_> = all.iter().filter_map(Caveat::standing).map(Doubt::to_string).collect();
-        lines.retain(|line| seen.insert(line.clone()));
-        if lines.len() > SHOWN {
-            let others = lines.split_off(SHOWN - 1).len();
-            lines.push(format!("{others} more lines like these are left out"));
-        }
-        lines
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_doubt_that_stands_has_one_line() {
-        let (caveats, idle) = (Caveats::default(), |fault: &str| Doubt::NoTraffic(fault.to_owned()));
-        caveats.raise(idle("cut")).withdraw();
-        for fault in ["delay", "delay", "loss"] {
-            caveats.raise(idle(fault));
-        }
-        assert_eq!(caveats.take_lines(), ["the fault `delay` met no traffic", "the fault `loss` met no traffic"]);
-        for number in 0..100 {
-            caveats.raise(idle(&number.to_string()));
-        }
-        assert_eq!(caveats.take_lines()[SHOWN - 1..], ["89 more lines like these are left out"]);
     }
 }

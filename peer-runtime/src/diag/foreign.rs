@@ -4,15 +4,12 @@
 //! them.
 
 pub(crate) mod client_errors;
+pub(crate) mod crashes;
 #[cfg(feature = "test")]
 pub(crate) mod error_value;
-#[cfg(feature = "test")]
 mod fields;
 pub(crate) mod last_words;
 #[cfg(feature = "test")]
 pub(crate) mod log_lines;
 #[cfg(feature = "test")]
-pub(crate) mod logged_panic;
-#[cfg(feature = "test")]
 pub(crate) mod places;
-pub(crate) mod printed_panic;

@@ -161,7 +161,7 @@ impl Exploration {
                 run.explore(session, check).await
             };
             run.test.progress().finish();
-            coverage.inspect(|coverage| run.test.conclude(coverage.to_string())).map_err(failure)
+            coverage.inspect(|coverage| run.test.record_exploration(coverage.to_string())).map_err(failure)
         }
     }
 
@@ -198,7 +198,7 @@ impl Run {
     async fn explore(&self, session: Session<'_>, check: Check<'_>) -> Result<Coverage, Error> {
         let (recording, log) = session.finish().await?;
         if log.is_empty() {
-            self.test.caveats().raise(Doubt::NothingAcknowledged);
+            self.test.incidents().raise(Doubt::NothingAcknowledged);
         }
         let (checker, mut hidden) = self.checker(check)?;
         let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;

@@ -1,7 +1,8 @@
 //! Runs the user's check on one crash state, and decides whether the recovery has failed.
 
 use std::any::Any;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::HashSet;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::path::PathBuf;
@@ -11,7 +12,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::name::random_name;
 use peer_base::util::timeouts::Deadline;
@@ -22,11 +22,10 @@ use peer_node::diag::panic;
 use super::finding::{Finding, error, io_error};
 use super::original::Original;
 use super::state::Site;
-use crate::api::options::Crashes;
-use crate::api::owner::{PeerEvent, PeerEvents};
-use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{Observation, Verdict};
-use crate::diag::caveat::Doubt;
+use crate::api::incident::{Incident, Judged};
+use crate::api::observation::Observation;
+use crate::api::verdict::{Context, Verdict};
+use crate::api::warning::{Policy, Warning};
 use crate::disk::crash::DiskState;
 use crate::origin::Adopter;
 use crate::scope::{Nested, Scope};
@@ -44,12 +43,8 @@ pub(super) struct Checker<'a> {
     pub(super) has_used_a_state: Cell<bool>,
 }
 
-/// What the test has already received from a check. Thousands of checks would repeat the same lines.
-#[derive(Default)]
-pub(super) struct PassedOn {
-    caveats: Cell<bool>,
-    leaks: Cell<bool>,
-}
+/// The kinds of warnings that the test has already received from a check. Thousands of checks would repeat the same lines.
+pub(super) type PassedOn = RefCell<HashSet<Warning>>;
 
 /// The result of one check.
 pub(super) enum Checked {
@@ -66,23 +61,20 @@ impl Checker<'_> {
         let nested = Nested::new(&self.test)?;
         let (scope, checked) = (nested.scope().clone(), self.run(nested.scope(), disk, log).await);
         nested.end().await;
-        self.pass_on(&scope);
+        self.pass_on(&scope, since);
         // A crash that was still in progress when the check returned is known only now.
         checked.map(|checked| match checked {
             Checked::Failed(_) => checked,
-            _ => crash(&scope, since).map_or(checked, Checked::Failed),
+            _ => crash(&failures(&scope, since)).map_or(checked, Checked::Failed),
         })
     }
 
-    /// Gives the test the caveats of the first check that has any, and likewise the leaked processes.
-    fn pass_on(&self, check: &Scope) {
-        let (caveats, leaks) = (check.caveats().take_lines(), check.leaks());
-        if !caveats.is_empty() && !self.passed_on.caveats.replace(true) {
-            caveats.into_iter().for_each(|line| drop(self.test.caveats().raise(Doubt::InCheck(line))));
-        }
-        if !leaks.is_empty() && !self.passed_on.leaks.replace(true) {
-            leaks.into_iter().for_each(|leak| self.test.event("", PeerEvent::Leaked(leak)));
-        }
+    /// Gives the test the warnings of each kind from the first check that has any.
+    fn pass_on(&self, check: &Scope, since: Instant) {
+        let mut warnings = check.incidents().judged(since, Context::Recovery, Policy::default());
+        warnings.retain(|it| it.kind().is_some_and(|kind| !self.passed_on.borrow().contains(&kind)));
+        self.passed_on.borrow_mut().extend(warnings.iter().filter_map(Judged::kind));
+        warnings.into_iter().for_each(|warning| self.test.incidents().add_of_check(warning));
     }
 
     /// Checks a state in the test's own scope. The test's report then has the output, the stacks and the files of the
@@ -102,8 +94,10 @@ impl Checker<'_> {
         let ended = io_thread::within(Deadline::of_user(self.timeout), caught(scope, check)).await;
         scope.finish_crashes().await;
         io_thread::run(io_thread::arrived()).await;
-        let panic = || scope.printed_panics().into_iter().find(|panic| panic.at >= since).map(Finding::NodePanicked);
-        let finding = match (crash(scope, since), ended) {
+        let failures = failures(scope, since);
+        let is_panic = |it: &&Judged| matches!(it.incident, Incident::Printed(_));
+        let panic = || failures.iter().find(is_panic).cloned().map(Finding::NodePanicked);
+        let finding = match (crash(&failures), ended) {
             (Some(crash), _) => Some(crash),
             (None, Some(Err(finding))) => Some(finding),
             (None, Some(Ok(()))) => panic(),
@@ -144,18 +138,17 @@ fn panicked(payload: Box<dyn Any + Send>) -> Finding {
     Finding::CheckPanicked { location: panic::when_and_where(&message).map(|(_, location)| location), message }
 }
 
-/// Returns the first crash of a check's peers. The test receives that crash as the error of the exploration.
-fn crash(scope: &Scope, since: Instant) -> Option<Finding> {
-    let verdicts = [Verdict::Fails, Verdict::Excused, Verdict::Reported, Verdict::Ignored, Verdict::Expected];
-    let exits = verdicts.into_iter().flat_map(|verdict| {
-        scope.incidents().judged(verdict, Crashes::Fail).into_iter().filter(move |exit| is_finding(exit, verdict))
-    });
-    let first = exits.filter(|exit| exit.at >= since).min_by_key(|exit| exit.at)?;
-    first.observations.add(Observation::Error);
-    Some(Finding::Crashed(first))
+/// Returns the incidents that fail a check.
+fn failures(scope: &Scope, since: Instant) -> Vec<Judged> {
+    let all = scope.incidents().judged(since, Context::Recovery, Policy::default());
+    all.into_iter().filter(|it| it.verdict == Verdict::Fails(None)).collect()
 }
 
-/// A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
-fn is_finding(exit: &UnexpectedExit, verdict: Verdict) -> bool {
-    !(verdict == Verdict::Expected && matches!(exit.ending.exit, Reason::Exited(_)))
+/// Returns the first crash among `failures`. The test receives that crash as the error of the exploration.
+fn crash(failures: &[Judged]) -> Option<Finding> {
+    let exits =
+        failures.iter().filter_map(|it| if let Incident::Exit(exit) = &it.incident { Some(exit) } else { None });
+    let first = exits.min_by_key(|exit| exit.at)?;
+    first.observations.add(Observation::Error);
+    Some(Finding::Crashed(Arc::clone(first)))
 }

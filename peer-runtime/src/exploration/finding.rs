@@ -9,10 +9,10 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
 
 use super::acks;
+use crate::api::incident::Judged;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::disk::crash::{Account, Loss, Recording, SyncCall};
 use crate::disk::words::count;
-use crate::scope::PrintedPanic;
 
 pub(super) fn error(kind: ErrorKind, what: impl Into<String>) -> Error {
     Error::new(kind, "the exploration", what)
@@ -32,7 +32,7 @@ pub(super) enum Finding {
     CheckPanicked { message: String, location: Option<String> },
     Hung(Duration),
     Crashed(Arc<UnexpectedExit>),
-    NodePanicked(PrintedPanic),
+    NodePanicked(Judged),
 }
 
 impl Finding {

@@ -8,8 +8,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::finding::{error, io_error};
 use super::strays::Strays;
-use crate::api::options::Crashes;
-use crate::api::verdict::{Observation, Verdict};
+use crate::api::observation::Observation;
 use crate::diag::caveat::Doubt;
 use crate::disk::Device;
 use crate::disk::crash::Recording;
@@ -43,9 +42,7 @@ impl<'a> Session<'a> {
     pub(super) async fn finish(self) -> Result<(Recording, Vec<u8>), Error> {
         let current = self.node.current();
         current.kill(OPERATION).await;
-        if let Some(exit) =
-            current.life.unexpected_exit().filter(|it| it.verdict(false, Crashes::Fail) == Verdict::Fails)
-        {
+        if let Some(exit) = current.life.unexpected_exit().filter(|it| it.is_unknown_crash()) {
             exit.observations.add(Observation::Error);
             return Err(error(ErrorKind::Returned, format!("during the workload, {exit}")));
         }
@@ -55,7 +52,7 @@ impl<'a> Session<'a> {
             return Err(error(ErrorKind::Returned, what).on(self.node.node()).hint(why_no_sync(&recording)));
         }
         if let Some(path) = Strays::list(self.test, &self.log).first_changed(&self.strays) {
-            self.test.caveats().raise(Doubt::StrayFile(path));
+            self.test.incidents().raise(Doubt::StrayFile(path));
         }
         Ok((recording, fs::read(&self.log).map_err(io_error("read the log of acknowledgements"))?))
     }

@@ -71,7 +71,7 @@ impl Search<'_> {
                 if coverage.skipped() > 0 {
                     let doubt =
                         Doubt::StatesSkipped { states: coverage.skipped(), whole_syncs: syncs - coverage.reached };
-                    self.checker.test.caveats().raise(doubt);
+                    self.checker.test.incidents().raise(doubt);
                 }
                 Ok(coverage)
             }

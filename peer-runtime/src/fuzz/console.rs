@@ -4,7 +4,7 @@ use peer_base::diag::backtrace::users_location;
 use peer_node::diag::panic::Listed;
 
 use super::stream::{Cuts, checked};
-use crate::diag::foreign::logged_panic::logged;
+use crate::diag::foreign::crashes::{Found, Reader};
 use crate::origin::last_output::Tail;
 use crate::scope::console::Console;
 
@@ -21,6 +21,7 @@ pub fn console(input: &[u8]) -> bool {
     let text = found.text();
     check_lines(&text, longest, cuts.clone());
     check_panics(&String::from_utf8_lossy(&text));
+    check_reports(&text, cuts.clone());
     check_tail(&text, usize::from(keeps), cuts, 1 + usize::from(last));
     !text.is_empty() && found.frames().next().is_some()
 }
@@ -73,9 +74,25 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
 
 /// Checks that the panic parsers return only substrings of their input.
 fn check_panics(text: &str) {
-    for line in ["", "panicked at ", "panic.file=", "panic.location="].map(|start| start.to_owned() + text) {
-        assert!(logged(&line, &[]).is_none_or(|(_, message)| line.contains(message)));
-    }
     assert!(Listed::parse(text, std::time::UNIX_EPOCH).is_none_or(|panic| text.contains(panic.location)));
     assert!(users_location(text, "").is_none_or(|location| text.contains(&location)));
+}
+
+/// Checks that the reports of crashes do not depend on how the output is cut into pieces.
+fn check_reports(text: &[u8], mut cuts: Cuts) {
+    let starts =
+        ["", "panicked at ", "panic.file=", "Traceback (most recent call last):\n", "==7==ERROR: AddressSanitizer: "];
+    for text in starts.map(|start| [start.as_bytes(), text].concat()) {
+        let [whole, in_pieces] = [true, false].map(|is_whole| {
+            let (mut reader, mut all, mut rest) = (Reader::default(), Vec::new(), &text[..]);
+            while !rest.is_empty() {
+                let piece = if is_whole { std::mem::take(&mut rest) } else { cuts.piece(&mut rest) };
+                reader.read(piece, &mut |found| all.push(found));
+            }
+            reader.finish(&mut |found| all.push(found));
+            all
+        });
+        assert_eq!(whole, in_pieces);
+        assert!(whole.first().is_none_or(|first| matches!(first, Found::New(_))), "{whole:?}");
+    }
 }

@@ -3,7 +3,7 @@
 use peer_base::diag::reason::Reason;
 
 use crate::diag::foreign::error_value::ErrorValue;
-use crate::diag::foreign::last_words::{LastWords, is_about_to_abort};
+use crate::diag::foreign::last_words::LastWords;
 use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
 
 /// Checks that only error lines yield a message, that the message is never empty, and that appending a number does not
@@ -12,9 +12,8 @@ pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
-        assert!(LastWords::find(&lines, &reason).is_none_or(|words| !words.to_string().contains('\n')));
+        assert!(LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n')));
     }
-    assert!(!is_about_to_abort(&text) || lines.len() > 1);
     let value = ErrorValue::of_result(input);
     assert!(value.as_ref().is_none_or(|value| !value.is_in("") && !value.to_string().is_empty()));
     let has_message = |line: &&&str| {

@@ -1,20 +1,24 @@
-//! Runs when a test executable exits: stops the peers that have outlived their tests, and reports the results of plain
-//! tests.
+//! Runs when a process that has started peers exits. Ends the scopes that are left, which are those of the peers that
+//! have outlived their tests and the scope of the program, and reports the results of plain tests.
 
 use std::ffi::{c_int, c_void};
+use std::panic::resume_unwind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
+use peer_base::diag::libraries::libtest;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{io_thread, threads};
+use peer_base::util::{name, threads};
 
 use super::event::Note;
+use super::outcome::{Consequences, Ended, Problem};
 use super::plain_test::conclusion::Run;
 use super::plain_test::ended;
 use super::report;
 use crate::api::options::Crashes;
-use crate::api::verdict::Verdict;
+use crate::api::warning::{Policy, Warning};
 use crate::os;
-use crate::scope::{self, Scope};
+use crate::scope::{self, Occasion, Scope};
+use crate::util::cargo;
 
 /// The id of the process that installed the exit handler, or 0. A forked child has a different id, and therefore skips
 /// the handler.
@@ -28,8 +32,17 @@ static HAS_FAILED_TEST: AtomicBool = AtomicBool::new(false);
 /// The scopes of the plain tests that are running. At process exit, the list is empty unless a test has called `exit`.
 static PLAIN_TESTS: Mutex<Vec<Scope>> = Mutex::new(Vec::new());
 
-/// Installs the exit handler for this process. Further calls do nothing.
+/// Whether libtest or `peer::main!()` is known to run in this process.
+static HAS_HARNESS: AtomicBool = AtomicBool::new(false);
+
+/// Installs the exit handler for a process that runs tests.
 pub(super) fn arm() {
+    HAS_HARNESS.store(true, Ordering::SeqCst);
+    arm_for_program();
+}
+
+/// Installs the exit handler for a process that may or may not run tests. Further calls do nothing.
+pub(super) fn arm_for_program() {
     if WATCHED.swap(std::process::id(), Ordering::SeqCst) == 0 {
         scope::let_harness_end();
         os::at_exit_with(on_exit);
@@ -76,30 +89,62 @@ fn conclude(status: c_int) {
     let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);
-    let remaining = scope::remaining_scopes();
-    let stop = |scope: Scope| io_thread::run(async move { scope.stop_survivors().await });
-    // Start all stops before waiting for any of them, so that they run concurrently.
-    for stopped in remaining.iter().cloned().map(stop).collect::<Vec<_>>() {
-        threads::block_on(stopped);
+    let mut remaining = scope::remaining_scopes();
+    let runs_tests = runs_tests(!remaining.is_empty());
+    if !runs_tests {
+        // A program has no verdict that a crash could change, unless its user asks for one with strict mode.
+        scope::root().incidents().add_policy(Policy { crashes: Crashes::Report, ..Policy::default() });
     }
+    // A scope without peers can still have warnings about its checks.
+    remaining.retain(Scope::is_test);
+    remaining.push(scope::root().clone());
+    let ending = remaining.iter().map(|scope| (scope, runs_tests)).chain(unfinished.iter().map(|scope| (scope, false)));
+    let all = conclude_together(ending.collect(), if has_failed { Ended::Skipped } else { Ended::Passed });
     report::flush_live();
-    remaining.iter().chain(&unfinished).for_each(report_crashes);
+    all.into_iter().for_each(print);
     if ended::conclude(Run { has_failed, is_explained: seems_failed }) {
         fail_run();
     }
-    let has_passed = !has_failed && !HAS_CRASH.load(Ordering::SeqCst);
-    for scope in remaining.iter().chain(&unfinished).chain([scope::root()]) {
+    let has_passed = !(has_failed && runs_tests || HAS_CRASH.load(Ordering::SeqCst));
+    for scope in remaining.iter().chain(&unfinished) {
         report::print_cleared("", scope.clear_now(has_passed));
     }
 }
 
-/// Prints the crashes that no test has observed.
-fn report_crashes(scope: &Scope) {
-    for exit in scope.incidents().unknown_unlinked_crashes() {
-        report::print_note("", &Note::Caveat(format!("{exit}; it is not linked to a test")));
-    }
-    for exit in scope.incidents().take(Verdict::Fails, Crashes::Fail) {
-        report::print_note("", &Note::Problem(format!("{exit}; no test expected this, so the run fails")));
-        fail_run();
-    }
+/// Whether this process is a test executable. It may have its own `main`, and it may be stripped and renamed.
+fn runs_tests(has_peers: bool) -> bool {
+    let has_libtest =
+        || std::fs::read(name::own_path()).is_ok_and(|own| os::contains(&own, &libtest::private_variable()));
+    HAS_HARNESS.load(Ordering::SeqCst)
+        || cargo::has_name_of_test()
+        || has_peers && !os::functions::has_symbols() && has_libtest()
+}
+
+/// Ends the scopes concurrently. Each comes with whether its peers are to be stopped.
+fn conclude_together(scopes: Vec<(&Scope, bool)>, ended: Ended) -> Vec<Consequences> {
+    let conclude = |(scope, stops): (&Scope, bool)| {
+        Consequences::of(scope.conclude(if stops { Occasion::RunEnded } else { Occasion::Exit }).incidents, ended)
+    };
+    std::thread::scope(|threads| {
+        let spawn =
+            |scope| std::thread::Builder::new().spawn_scoped(threads, move || conclude(scope)).map_err(|_| scope);
+        let all: Vec<_> = scopes.into_iter().map(spawn).collect();
+        // If a thread cannot start, this thread does its work.
+        let join =
+            |thread: std::thread::ScopedJoinHandle<'_, _>| thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+        all.into_iter().map(|spawned| spawned.map_or_else(conclude, join)).collect()
+    })
+}
+
+fn print(Consequences { problem, warnings }: Consequences) {
+    warnings.into_iter().for_each(|line| report::print_note("", &Note::Caveat(line)));
+    let (lines, hint) = match problem {
+        None => return,
+        Some(Problem::UnnoticedCrash(exits)) => (exits.iter().map(ToString::to_string).collect(), None),
+        Some(Problem::Warned { lines, kinds }) => (lines, Some(Warning::hint(&kinds))),
+        Some(problem) => (vec![problem.to_string()], None),
+    };
+    let lines = lines.into_iter().map(|line| format!("{line}; no test expected this, so the run fails"));
+    lines.chain(hint).for_each(|line| report::print_note("", &Note::Problem(line)));
+    fail_run();
 }

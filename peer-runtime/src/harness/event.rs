@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use super::declare::Test;
 use super::outcome::{AttemptOutcome, Blocked, Verdict};
-use crate::diag::leak::Leak;
 use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
 
@@ -80,10 +79,7 @@ impl Finished {
 
 /// A message that is not a result. Reports show it in one line.
 pub(crate) enum Note {
-    /// The peers of a test or a group leaked a process, which was killed.
-    Leaked(Leak),
-    /// A warning that a test which passed may have checked less than it seems to. This note is shown even under
-    /// nextest.
+    /// A warning about an incident that has not failed its test. This note is shown even under nextest.
     Caveat(String),
     /// The directory of a test or a group is kept.
     DirectoryKept(PathBuf),

@@ -48,8 +48,7 @@ pub(crate) fn scope() -> Option<Scope> {
                 begin();
             }
             Role::Helper => watch(),
-            Role::PresumedHelper => ending::arm(),
-            Role::Unknown => {}
+            Role::Unknown => ending::arm_for_program(),
         }
     }
     with_test(|test| test.scope().clone())

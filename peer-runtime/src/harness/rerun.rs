@@ -9,8 +9,8 @@ use super::runner;
 use crate::util::cargo::test_target::{self, Build, Built};
 
 /// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
-const VARIABLES: [&str; 5] =
-    ["PEER_CRASH_STATE", "PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP"];
+const VARIABLES: [&str; 6] =
+    ["PEER_CRASH_STATE", "PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP", "PEER_STRICT"];
 
 /// Whether a test has `#[ignore]`.
 #[derive(Clone, Copy, PartialEq, Eq)]

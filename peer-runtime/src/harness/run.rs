@@ -4,9 +4,8 @@
 mod attempt;
 mod booting;
 mod cancel;
-pub(super) mod caveats;
 mod group_scope;
-mod nemesis;
+pub(super) mod nemesis;
 mod options;
 mod permits;
 mod results;

@@ -29,7 +29,8 @@ impl<C: Checker> History<C> {
     /// `read` must record a read of the key with the client that it receives. It is called again until that read
     /// succeeds, and the [`timeout`](Self::timeout) doubles with each attempt, up to 16 times its value. Every read that
     /// succeeds counts: it must not be stale. So if replicas catch up lazily, wait for that in the request. If the
-    /// replies for a key differ, all clients read that key once more.
+    /// replies for a key differ, all clients read that key once more. They also do so if the reads have found only a part
+    /// of a transaction with an unknown outcome, for the keys of the missing part.
     ///
     /// ```no_run
     /// # use peer::{history::{History, Registers}, prelude::*};
@@ -84,12 +85,14 @@ impl<C: Checker> History<C> {
         log.operations.iter().flat_map(C::keys).filter(|key| seen.insert(*key)).map(str::to_owned).collect()
     }
 
-    /// Returns the keys whose reads have different replies, among the operations from the index `since` on.
+    /// Returns the keys whose reads have different replies, or lack a part of an unknown transaction, among the
+    /// operations from the index `since` on.
     fn disputed_keys(&self, since: usize) -> Vec<String> {
         let (log, mut replies, mut disputed) = (self.log.lock(), HashMap::new(), BTreeSet::new());
         for (read, reply) in log.operations[since..].iter().filter_map(|read| Some((read, read.output()?))) {
             disputed.extend(C::keys(read).into_iter().filter(|key| *replies.entry(*key).or_insert(reply) != reply));
         }
+        disputed.extend(C::keys_of_missing_parts(&log.operations[..since], &log.operations[since..]));
         disputed.into_iter().map(str::to_owned).collect()
     }
 

@@ -10,16 +10,17 @@ use peer_history::{Checked, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
 
 use super::choices::Choices;
+use crate::api::incidents::Incidents;
 use crate::api::observation::Consumers;
-use crate::diag::caveat::{Caveat, Caveats, Doubt};
+use crate::diag::caveat::{Caveat, Doubt};
 
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20, is_cut_short: false };
 
-/// The test or group that a history belongs to.
+/// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {
     pub(crate) since: Instant,
     pub(crate) consumers: Arc<Consumers>,
-    pub(crate) caveats: Arc<Caveats>,
+    pub(crate) incidents: Arc<Incidents>,
     /// Returns the seed for the random choices of this history's clients.
     pub(crate) seed: Box<dyn Fn() -> u64 + Send>,
     /// Ends all faults of the calling test.
@@ -48,7 +49,7 @@ pub(super) struct OperationLog<C: Checker> {
     pub(super) limits: Limits,
     /// The result of the last check.
     pub(super) checked: Option<Checked>,
-    /// The test that owns the history. `None` outside a test, and for a loaded history.
+    /// The scope that owns the history. `None` on a thread without a scope, and for a loaded history.
     pub(super) owner: Option<HistoryOwner>,
     warnings: Warnings,
 }
@@ -92,7 +93,7 @@ impl<C: Checker> OperationLog<C> {
     }
 
     fn raise(&self, doubt: Doubt) -> Option<Caveat> {
-        self.owner.as_ref().map(|owner| owner.caveats.raise(doubt))
+        self.owner.as_ref().map(|owner| owner.incidents.raise(doubt))
     }
 
     /// Records the start of an operation, and returns the operation's index.

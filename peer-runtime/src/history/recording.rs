@@ -16,7 +16,19 @@ use super::log::OperationLog;
 /// The time limit for the check of a history whose test has already failed.
 const LATE_CHECK: Duration = Duration::from_secs(5);
 
+/// Counts the operations that were to change the state, by their outcome.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Changes {
+    pub(crate) accepted: usize,
+    pub(crate) failed: usize,
+    pub(crate) running: usize,
+}
+
 pub(crate) trait Recording: Send + Sync {
+    /// Returns how many operations have begun.
+    fn begun(&self) -> usize;
+    /// Counts the changes among the operations after the first `skipped` ones.
+    fn changes(&self, skipped: usize) -> Changes;
     /// Returns the number of successful operations, or `None` if `History::clients` is not running.
     fn progress(&self) -> Option<usize>;
     /// Describes the last operation that ended without success.
@@ -70,6 +82,20 @@ pub(super) fn scaled(limit: Duration) -> Duration {
 }
 
 impl<C: Checker> Recording for Mutex<OperationLog<C>> {
+    fn begun(&self) -> usize {
+        self.lock().operations.len()
+    }
+
+    fn changes(&self, skipped: usize) -> Changes {
+        let mut changes = Changes::default();
+        for operation in self.lock().operations[skipped..].iter().filter(|it| C::changes(&it.input, it.output())) {
+            changes.accepted += usize::from(operation.is_ok());
+            changes.failed += usize::from(operation.is_error());
+            changes.running += usize::from(!operation.is_ok() && !operation.is_error());
+        }
+        changes
+    }
+
     fn progress(&self) -> Option<usize> {
         let log = self.lock();
         log.workload.upgrade().map(|_| log.successes)

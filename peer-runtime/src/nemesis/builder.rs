@@ -139,7 +139,7 @@ impl<'a> Nemesis<'a> {
     /// Sets the time between two faults of a lane. The default is 0.5 s to 1.5 s.
     ///
     /// While [`History::clients`](crate::history::History::clients) runs, each time without any fault is extended until
-    /// 20 operations have succeeded.
+    /// 20 operations have succeeded. If the clients try to change the state, one change must succeed.
     pub fn gaps(self, gaps: Range<Duration>) -> Self {
         Self { gaps, ..self }
     }
@@ -180,7 +180,9 @@ impl<'a> Nemesis<'a> {
     /// # Errors
     /// - The workload failed, or it ended before the first fault.
     /// - A node of the nemesis crashed (even if the test observed the crash), or failed to restart.
-    /// - No operation succeeded, or no node had the targeted role, within the [`recovery`](Self::recovery) time.
+    /// - In strict mode, a node of the nemesis caused a [warning](crate::Warning), for example with a panic.
+    /// - No operation or no change succeeded, or no node had the targeted role, within the
+    ///   [`recovery`](Self::recovery) time.
     /// - Power losses were injected, but none of them found a file in a node's directory.
     /// - A function of a custom fault failed or hung, or the pattern of a file fault never matched.
     /// - This test cannot inject one of the faults, the schedule is malformed, or an environment variable is invalid.
@@ -208,12 +210,9 @@ impl<'a> Nemesis<'a> {
     fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Played), String> {
         settings::shrink_limit()?;
         let scope = scope::scope().ok_or("this thread does not belong to a `#[peer_test]`")?;
-        let trial = Trial::of(&scope).unwrap_or_default();
-        if trial.played.get().is_some() {
-            return Err("a test runs one nemesis only, so that its faults can be replayed; for more runs, set \
-                `repeat` on the test"
-                .into());
-        }
+        let trial = Trial::for_nemesis(&scope).ok_or(
+            "a test runs one nemesis only, so that its faults can be replayed; for more runs, set `repeat` on the test",
+        )?;
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }

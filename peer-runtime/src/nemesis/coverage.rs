@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::schedule::{Step, listed};
-use crate::diag::caveat::{Caveat, Caveats, Doubt};
+use crate::api::incidents::Incidents;
+use crate::diag::caveat::{Caveat, Doubt};
 
 pub(super) struct Coverage<'a> {
-    caveats: &'a Caveats,
+    incidents: &'a Incidents,
     steps: &'a [Step],
     is_drawn: bool,
     /// For each step, the caveat that it never ran.
@@ -16,10 +17,10 @@ pub(super) struct Coverage<'a> {
 }
 
 impl<'a> Coverage<'a> {
-    /// Raises the caveats in advance. In a drawn schedule, all steps that come from the same configured fault share one
+    /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
     /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
-    pub(super) fn new(caveats: &'a Caveats, steps: &'a [Step], is_drawn: bool, lanes: Option<&[usize]>) -> Self {
-        let raise = |fault| caveats.raise(Doubt::FaultNotRun(fault));
+    pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: Option<&[usize]>) -> Self {
+        let raise = |fault| incidents.raise(Doubt::FaultNotRun(fault));
         let mut shared = HashMap::new();
         let caveat_of = |step: &Step| match is_drawn {
             true => shared.entry(step.fault()).or_insert_with(|| raise(step.fault())).clone(),
@@ -30,9 +31,9 @@ impl<'a> Coverage<'a> {
         for (step, lane) in steps.iter().zip(lanes) {
             faults.entry(lane).or_default().insert(step.fault());
         }
-        let raise = |(lane, faults)| (lane, caveats.raise(Doubt::LaneAlone(listed(faults))));
+        let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
-        Self { caveats, steps, is_drawn, not_run, alone: lanes.iter().map(|lane| of_lane[lane].clone()).collect() }
+        Self { incidents, steps, is_drawn, not_run, alone: lanes.iter().map(|lane| of_lane[lane].clone()).collect() }
     }
 
     /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
@@ -43,7 +44,7 @@ impl<'a> Coverage<'a> {
         }
         if !self.is_drawn && !planned.is_subset(actual) {
             let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
-            self.caveats.raise(Doubt::OverlapMissed { fault: self.steps[step].to_string(), during });
+            self.incidents.raise(Doubt::OverlapMissed { fault: self.steps[step].to_string(), during });
         }
     }
 }
@@ -55,12 +56,12 @@ mod tests {
 
     fn lines(is_drawn: bool, lanes: Option<&[usize]>) -> Vec<String> {
         let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
-        let (caveats, schedule) = (Caveats::default(), parse(text, |_| Ok(())).unwrap());
-        let coverage = Coverage::new(&caveats, &schedule.steps, is_drawn, lanes);
+        let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
+        let coverage = Coverage::new(&incidents, &schedule.steps, is_drawn, lanes);
         coverage.ran(0, &[].into(), &[].into());
         coverage.ran(1, &[0].into(), &[].into());
         coverage.ran(2, &[0, 1].into(), &[1].into());
-        caveats.take_lines()
+        incidents.unsettled().iter().map(ToString::to_string).collect()
     }
 
     #[test]

@@ -1,73 +1,63 @@
-//! Watches the nodes of a nemesis for crashes, across their restarts.
+//! Watches the nodes of a nemesis, across their restarts, for an incident that fails the test.
 
-use std::sync::Arc;
+use std::time::Instant;
 
-use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread::{self, Pending};
-use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 
-use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::Cause;
-use crate::diag::caveat::Doubt;
+use crate::api::incident::Judged;
+use crate::api::verdict::Context;
 use crate::origin::Peer;
 use crate::scope::Scope;
 
-/// The name of a node, and how it crashed.
-pub(super) type Crash = (String, Reason);
-
-/// Returns the first crash of any of the `nodes`. Returns `None` if no node has begun to crash by the time the future
-/// from `is_over` completes.
-pub(super) fn first_crash<F: Future<Output = ()> + Send + 'static, O: Fn() -> F>(
+/// Returns the first failure of any of the `nodes`. Returns `None` if none has begun by the time the future from
+/// `is_over` completes.
+pub(super) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> F>(
     nodes: &[Peer],
     scope: &Scope,
     is_over: O,
-) -> impl Future<Output = Option<Crash>> + use<F, O> {
-    let watch = |node: &Peer| Box::pin(crash_of(node.clone(), node.exits(), scope.clone(), is_over())) as _;
-    let mut watches: Pending<Option<Crash>> = nodes.iter().map(watch).collect();
+) -> impl Future<Output = Option<Judged>> + use<F, O> {
+    let watch = |node: &Peer| Box::pin(failure_of(node.clone(), beginning(node), scope.clone(), is_over())) as _;
+    let mut watches: Pending<Option<Judged>> = nodes.iter().map(watch).collect();
     async move {
-        while let Some(crash) = io_thread::next(&mut watches).await {
-            if crash.is_some() {
-                return crash;
+        while let Some(failure) = io_thread::next(&mut watches).await {
+            if failure.is_some() {
+                return failure;
             }
         }
         None
     }
 }
 
-async fn crash_of(
-    node: Peer,
-    mut exits: Receiver<Arc<UnexpectedExit>>,
-    scope: Scope,
-    is_over: impl Future<Output = ()>,
-) -> Option<Crash> {
-    let crash = |exit: &UnexpectedExit| {
-        if exit.ending.cause() == Cause::Finished {
-            scope.caveats().raise(Doubt::NodeLeft(exit.node.clone()));
-        }
-        (exit.ending.cause() == Cause::Crash).then(|| (exit.node.clone(), exit.ending.exit.clone()))
+/// The time from which the incidents of `node` count. A crash counts from which the node is still down.
+fn beginning(node: &Peer) -> Instant {
+    let now = Instant::now();
+    node.current().life.unexpected_exit().map_or(now, |exit| exit.at.min(now))
+}
+
+async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Future<Output = ()>) -> Option<Judged> {
+    // The node may belong to a group, or to another test.
+    let (process, mut is_over) = (node.current(), std::pin::pin!(is_over));
+    let (name, incidents) = (&*process.identity.name, process.incidents());
+    let first = || {
+        let failures = incidents.judged(since, Context::Nemesis, test.incidents().policy()).into_iter();
+        failures.filter(|it| it.fails() && it.incident.node() == Some(name)).min_by_key(|it| it.kind().is_some())
     };
-    if let Some(earlier) = node.current().life.unexpected_exit().and_then(|exit| crash(&exit)) {
-        return Some(earlier);
-    }
-    let mut over = std::pin::pin!(async {
-        is_over.await;
+    // A report may be the beginning of a crash, and the workload may be about to read an exit or to receive a panic.
+    let settled = async || {
         node.current().life.finish_crash().await;
-    });
+        io_thread::run(io_thread::arrived()).await;
+        first()
+    };
+    let mut added = incidents.subscribe();
     loop {
-        // Ignore `Lagged`. The broadcast channel drops exits only if the node restarts many times between two polls.
-        let exit = tokio::select! {
-            exit = exits.recv() => match exit {
-                Err(RecvError::Lagged(_)) => continue,
-                exit => exit.ok()?,
-            },
-            () = &mut over => break,
-        };
-        if let Some(crash) = crash(&exit) {
-            return Some(crash);
+        if first().is_some()
+            && let Some(failure) = settled().await
+        {
+            return Some(failure);
+        }
+        tokio::select! {
+            _ = added.changed() => {}
+            () = &mut is_over => return settled().await,
         }
     }
-    let rest = std::iter::repeat_with(|| exits.try_recv());
-    rest.take_while(|exit| !matches!(exit, Err(TryRecvError::Empty | TryRecvError::Closed)))
-        .find_map(|exit| crash(&*exit.ok()?))
 }

@@ -97,7 +97,7 @@ impl Member {
         }
         tokio::select! {
             biased;
-            // If the new process had already crashed before a fault killed it, `first_crash` reports that.
+            // If the new process had already crashed before a fault killed it, `first_failure` reports that.
             () = io_thread::is_set(&mut is_cut_short) => Ok(()),
             true = async { (process.life.wait_gone().await, process.life.has_left()).1 } => Ok(()),
             prepared = async { booted?; self.prepare().await } => if process.life.has_left() { Ok(()) } else { prepared },
@@ -145,7 +145,7 @@ impl Turn<'_> {
 }
 
 /// Turns the error for a node that is down into `None`. Either the workload is stopping or restarting that node, or it
-/// has crashed and `first_crash` reports the crash.
+/// has crashed and `first_failure` reports the crash.
 pub(super) fn unless_down<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     result.map(Some).or_else(|error| if error.is_noproc() { Ok(None) } else { Err(error) })
 }

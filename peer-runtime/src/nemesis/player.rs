@@ -17,13 +17,15 @@ use tokio::sync::{mpsc, watch};
 use super::board::{Board, Stage};
 use super::cluster::Cluster;
 use super::coverage::Coverage;
-use super::crashes::{self, Crash};
+use super::crashes;
 use super::evidence::{Evidence, Losses, error};
 use super::inject::Injector;
 use super::recovery::{Recovery, Stall};
 use super::schedule::{Action, Schedule, Step, Target};
 use super::timeline::{self, Event};
 use super::trial::{Played, Trial};
+use crate::api::incident::{Incident, Judged};
+use crate::api::warning::Warning;
 use crate::diag::caveat::Doubt;
 use crate::origin::Peer;
 
@@ -74,7 +76,7 @@ impl<'a> Player<'a> {
             async move { io_thread::is_set(&mut has_played).await }
         };
         let injector = Injector::new(&self.cluster, &played.schedule, self.recovery.limit, &self.stop);
-        let crash = crashes::first_crash(&self.cluster.nodes, &self.cluster.scope, is_over);
+        let crash = crashes::first_failure(&self.cluster.nodes, &self.cluster.scope, is_over);
         let (crash, (injected, conducted)) =
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(played, &injector).await, has_played.send_replace(true)).0
@@ -84,7 +86,7 @@ impl<'a> Player<'a> {
         match (crash, injected, conducted) {
             // If the crash made a restart fail, prefer the restart error, which has more detail.
             (_, Err(error), _) if error.is_boot_failed() => Err(explained(error)),
-            (Some(crash), ..) => Err(evidence.with_files(self.crashed(crash, &evidence))),
+            (Some(crash), ..) => Err(evidence.with_files(self.crashed(&crash, &evidence))),
             (_, Err(error), _) => Err(explained(error)),
             (_, _, Some(Err(stall))) => Err(self.recovery.explain(stall, &evidence, &self.cluster.nodes).await),
             (_, _, None) if evidence.episode().is_none() && !played.schedule.steps.is_empty() => {
@@ -105,7 +107,7 @@ impl<'a> Player<'a> {
                 let hint = "keep the data in the working directory of each node, or choose `Fault::kill()`";
                 return Err(error(ErrorKind::Returned, what).hint(hint));
             }
-            Some(Losses { had_syncs: false, .. }) => drop(self.cluster.scope.caveats().raise(Doubt::NothingSynced)),
+            Some(Losses { had_syncs: false, .. }) => drop(self.cluster.scope.incidents().raise(Doubt::NothingSynced)),
             _ => {}
         }
         // A shortened schedule may come too early for its file. The shrinker must not take that for the same failure.
@@ -118,8 +120,8 @@ impl<'a> Player<'a> {
         Played { schedule, seed }: &Played,
         injector: &Injector<'_>,
     ) -> (Result<(), Error>, Option<Result<(), Stall>>) {
-        let caveats = self.cluster.scope.caveats();
-        let coverage = Coverage::new(caveats, &schedule.steps, seed.is_some(), self.lanes.as_deref());
+        let incidents = self.cluster.scope.incidents();
+        let coverage = Coverage::new(incidents, &schedule.steps, seed.is_some(), self.lanes.as_deref());
         let (cues, inbox) = mpsc::unbounded_channel();
         let conducting = async {
             let mut stop = self.stop.subscribe();
@@ -237,10 +239,16 @@ impl<'a> Player<'a> {
         Deadline::after(limit.min(self.recovery.limit))
     }
 
-    fn crashed(&self, (name, reason): Crash, evidence: &Evidence<'_>) -> Error {
-        let damage =
-            evidence.last_damage_of(&name).map(|step| format!(", after `{step}` had damaged one of its files"));
+    fn crashed(&self, failure: &Judged, evidence: &Evidence<'_>) -> Error {
         let last = evidence.episode().map(|faults| format!("\nthe nemesis had last injected {faults}"));
+        let (name, reason) = match (&failure.incident, failure.kind()) {
+            (Incident::Exit(exit), None) if !exit.was_stopping() => (&exit.node, &exit.ending.exit),
+            (_, kind) => {
+                let error = error(ErrorKind::Returned, format!("{failure}{}", last.unwrap_or_default()));
+                return kind.into_iter().fold(error, |error, kind| error.hint(Warning::hint(&[kind])));
+            }
+        };
+        let damage = evidence.last_damage_of(name).map(|step| format!(", after `{step}` had damaged one of its files"));
         let what =
             format!("`{name}` went down by itself: {reason}{}", String::from_iter(damage.into_iter().chain(last)));
         let keeps_node = |step: &Step| match &step.action {

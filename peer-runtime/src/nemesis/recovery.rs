@@ -12,7 +12,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use super::evidence::{Evidence, error};
 use super::schedule::is_role;
 use super::trial::Trial;
-use crate::history::violation;
+use crate::history::{Changes, violation};
 use crate::origin::Peer;
 use crate::scope::eventually;
 
@@ -32,9 +32,16 @@ pub(super) struct Recovery<'a> {
 
 /// The cluster did not recover in time, although no fault was in effect.
 pub(super) struct Stall {
-    /// The role that had no node, or `None` if no operation succeeded.
-    role: Option<String>,
+    lack: Lack,
     last_attempt: Option<String>,
+}
+
+enum Lack {
+    Success,
+    /// Reads succeeded, but no operation that changes the state.
+    Change,
+    /// A node with this role.
+    Role(String),
 }
 
 impl<'a> Recovery<'a> {
@@ -52,15 +59,27 @@ impl<'a> Recovery<'a> {
     /// cluster, even on a slow machine.
     pub(super) async fn progress(&self, time: Duration) -> Result<(), Stall> {
         let histories = self.trial.histories.lock().clone();
-        let before: Vec<_> = histories.iter().filter_map(|history| Some((history, history.progress()?))).collect();
+        let before: Vec<_> =
+            histories.iter().filter_map(|history| Some((history, history.progress()?, history.begun()))).collect();
         io_thread::sleep(time).await;
-        for (history, before) in before {
+        for (history, before, begun) in before {
             let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
             // Wait for `PROGRESS` successful operations. If that wait times out, accept a single success, because a
             // workload may be slow by design.
-            if eventually(self.limit, async || has_gained(PROGRESS)).await.is_err() && !has_gained(1) {
-                return Err(Stall { role: None, last_attempt: history.last_error() });
+            let is_changing = || {
+                let Changes { accepted, failed, running } = history.changes(begun);
+                accepted > 0 || failed + running == 0 || history.progress().is_none()
+            };
+            if eventually(self.limit, async || has_gained(PROGRESS) && is_changing()).await.is_ok() {
+                continue;
             }
+            let lack = match history.changes(begun) {
+                _ if !has_gained(1) => Lack::Success,
+                // One failure proves nothing, because its connection may have broken during the fault.
+                Changes { accepted: 0, failed: 2.., .. } => Lack::Change,
+                _ => continue,
+            };
+            return Err(Stall { lack, last_attempt: history.last_error() });
         }
         Ok(())
     }
@@ -75,7 +94,7 @@ impl<'a> Recovery<'a> {
             () = healed => eventually(self.limit, &find).await,
             found = eventually(UNLIMITED, &find) => found,
         };
-        found.map_err(|_| Stall { role: Some(role.to_owned()), last_attempt: problem.take() })
+        found.map_err(|_| Stall { lack: Lack::Role(role.to_owned()), last_attempt: problem.take() })
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.
@@ -95,8 +114,12 @@ impl<'a> Recovery<'a> {
 
     /// Checks the histories, and builds the error for a stall of `nodes`.
     pub(super) async fn explain(&self, stall: Stall, evidence: &Evidence<'_>, nodes: &[Peer]) -> Error {
-        let Stall { role, last_attempt } = stall;
-        let what = role.map_or("no operation succeeded".to_owned(), |role| format!("no node had the role `{role}`"));
+        let Stall { lack, last_attempt } = stall;
+        let what = match lack {
+            Lack::Success => "no operation succeeded".to_owned(),
+            Lack::Change => "the cluster answered reads, but accepted no change".to_owned(),
+            Lack::Role(role) => format!("no node had the role `{role}`"),
+        };
         let when = evidence.episode().map_or("before the first fault".to_owned(), |it| format!("after {it} had ended"));
         let mut lines = vec![format!("{what} within {}, {when}", timeouts::display(self.limit))];
         lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));

@@ -1,7 +1,7 @@
-//! A *trial* collects the injected faults and the histories of one test attempt. The code that runs and reports the
-//! attempt reads them.
+//! A *trial* collects the injected faults and the histories of one scope. The code that runs and reports the scope's
+//! test reads them.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
@@ -15,17 +15,16 @@ use crate::history::{self, HistoryOwner, Recording};
 use crate::scope::network::Net;
 use crate::scope::{self, Scope};
 
-/// The active trials, each with the id of its scope.
-static TRIALS: Mutex<Vec<(u64, Weak<Trial>)>> = Mutex::new(Vec::new());
-
 #[derive(Default)]
 pub(crate) struct Trial {
+    /// Whether this is an attempt of a `#[peer_test]`, which the harness can repeat with another schedule.
+    pub(crate) is_attempt: bool,
     /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
     pub(crate) played: OnceLock<Played>,
     /// The start time of each fault, relative to the start of the attempt.
     pub(crate) injected: Mutex<Vec<Duration>>,
-    pub(crate) histories: Mutex<Vec<Arc<dyn Recording>>>,
+    pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
 }
@@ -37,19 +36,30 @@ pub(crate) struct Played {
 }
 
 impl Trial {
-    /// Registers this trial to collect the faults and histories of `scope`, until the trial is dropped.
+    /// Makes this the trial of `scope`, which must be new.
     pub(crate) fn watch(self: &Arc<Self>, scope: &Scope) {
-        let mut trials = TRIALS.lock();
-        trials.retain(|(_, trial)| trial.strong_count() > 0);
-        trials.push((scope.id(), Arc::downgrade(self)));
+        scope.trial(|| Arc::clone(self));
     }
 
-    pub(super) fn of(scope: &Scope) -> Option<Arc<Self>> {
-        TRIALS.lock().iter().find(|(id, _)| *id == scope.id())?.1.upgrade()
+    pub(crate) fn of(scope: &Scope) -> Arc<Self> {
+        scope.trial(Arc::default)
+    }
+
+    /// Returns the trial for a new nemesis in `scope`. Only the first nemesis of a scope is in its report. Returns
+    /// `None` if the scope allows no further one.
+    pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
+        let first = Self::of(scope);
+        let further = || Arc::new(Self { histories: Arc::clone(&first.histories), ..Self::default() });
+        match first.played.get() {
+            // Several tests may use the scope of the program at once.
+            _ if !scope.is_test() => Some(further()),
+            Some(_) => (!first.is_attempt).then(further),
+            None => Some(first),
+        }
     }
 }
 
-/// Installs a hook that attaches each new history to the test or group of the thread that creates it.
+/// Installs a hook that attaches each new history to the scope of the thread that creates it.
 pub(crate) fn watch_histories() {
     history::observe(add_history);
 }
@@ -64,17 +74,19 @@ pub(super) fn fresh_seed() -> u64 {
 
 fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     let scope = scope::scope()?;
-    let seed: Box<dyn Fn() -> u64 + Send> = match Trial::of(&scope) {
-        Some(trial) => {
-            let (seed, fresh, mut histories) = (Arc::clone(&trial.seed), fresh_seed(), trial.histories.lock());
-            // Give each history of the test its own numbers.
-            let number = (histories.len() as u64) << 48;
-            histories.push(history);
-            Box::new(move || seed.get_or_init(|| fresh) ^ number)
-        }
-        // No report would show a random seed.
-        None => Box::new(|| setting::seed().ok().flatten().unwrap_or_default()),
+    let trial = Trial::of(&scope);
+    let mut histories = trial.histories.lock();
+    // The scope of the program has no report that would show a history after its last handle is gone.
+    histories.retain(|history| scope.is_test() || Arc::strong_count(history) > 1);
+    let seed: Box<dyn Fn() -> u64 + Send> = if trial.is_attempt {
+        // Give each history of the test its own numbers.
+        let (seed, fresh, number) = (Arc::clone(&trial.seed), fresh_seed(), (histories.len() as u64) << 48);
+        Box::new(move || seed.get_or_init(|| fresh) ^ number)
+    } else {
+        // A failure might have no report to show a random seed.
+        Box::new(|| setting::seed().ok().flatten().unwrap_or_default())
     };
-    let (consumers, caveats) = (Arc::clone(scope.consumers()), Arc::clone(scope.caveats()));
-    Some(HistoryOwner { since: scope.since(), consumers, caveats, seed, heal: || Box::pin(scope::heal_all()) })
+    histories.push(history);
+    let (consumers, incidents) = (Arc::clone(scope.consumers()), Arc::clone(scope.incidents()));
+    Some(HistoryOwner { since: scope.since(), consumers, incidents, seed, heal: || Box::pin(scope::heal_all()) })
 }

@@ -21,6 +21,7 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 use tokio::sync::oneshot;
 
+use super::announcements::Announcements;
 use super::boot_result::BootWaiter;
 use super::console::Console;
 use super::control::{self, Control, Wiring};
@@ -38,9 +39,8 @@ use super::readiness::Readiness;
 use super::resolve;
 use super::state_machine::Request;
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
-use crate::api::owner::PeerEvent;
 use crate::diag::boot::{BootFailure, HostFailure, SpawnProblem};
-use crate::diag::caveat::{Caveat, Doubt};
+use crate::diag::caveat::Doubt;
 use crate::net;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
@@ -232,7 +232,13 @@ pub(super) async fn begin(
             ..Link::default()
         },
         process: Arc::clone(&spawned.process),
-        console: Console::new(Arc::clone(&id.name), launch_spec.owner.clone(), since, Arc::clone(&launch_spec.spool)),
+        console: Console::new(
+            Arc::clone(&id.name),
+            launch_spec.owner.clone(),
+            since,
+            Arc::clone(&launch_spec.journal),
+            Announcements::new(Arc::clone(&id.name), spawned.process.pid, options.crashes),
+        ),
         pause: Default::default(),
         is_sync_stalled: disk.as_ref().map(|disk| disk.stall_flag()),
         history: Default::default(),
@@ -243,7 +249,7 @@ pub(super) async fn begin(
     if let Some(own_files::Kept { note, outdated }) = kept {
         peer.console.note(&note);
         if let Some(path) = outdated.filter(|_| is_restart) {
-            peer.event(PeerEvent::Caveat(Caveat::new(Doubt::FileNotCopied { node: id.name.to_string(), path })));
+            peer.incidents().raise(Doubt::FileNotCopied { node: id.name.to_string(), path });
         }
     }
     let (waiter, result) = match &options.wait_boot {

@@ -23,8 +23,7 @@ use super::call_name::CallName;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
 use super::returned_error::{ReceivedError, ToMessagePack};
-use crate::api::owner::PeerEvent;
-use crate::api::verdict::Observation;
+use crate::api::observation::Observation;
 use crate::util::cargo;
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
@@ -148,7 +147,7 @@ impl UntypedCall {
         Err(match answer {
             CallAnswer::Reply(payload) => return Ok(payload),
             CallAnswer::Panic(mut panic) => {
-                self.peer.event(PeerEvent::PanicReceived(panic.location()));
+                self.peer.panic_received(panic.location());
                 backtraces::attach(&self.peer, &mut panic);
                 self.error(ErrorKind::Panic(panic), "")
             }

@@ -9,6 +9,7 @@ use peer_node::protocol::wire::message::{self, ToPeer};
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::options::Connection;
+use crate::diag::caveat::Doubt;
 use crate::os;
 use crate::protocol::wire::keeper::{Condition, Look};
 
@@ -18,6 +19,32 @@ const BETWEEN_LOOKS: Duration = Duration::from_millis(10);
 
 /// Maximum number of additional checks after the deadline has passed.
 const SPARE_LOOKS: u32 = 10;
+
+/// How long a stop waits for a process that is never idle: in the CPU time of that process, which does not depend on the
+/// load of the machine, and in all.
+const BUSY_CPU: Duration = Duration::from_millis(500);
+const BUSY: Duration = Duration::from_secs(2);
+const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
+
+/// Waits until these processes are idle, and until those that then have announced their end are gone.
+///
+/// A server that dies of an exception or an error closes its connections first, and reports the error afterwards. If the
+/// test stopped it in between, the stop would hide the error. A kill does not wait, because it is meant to interrupt work.
+pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
+    let (busy, ending) = (Deadline::after(BUSY), Deadline::after(BUSY + LOOK_AT_CRASH));
+    // A node without `main` has no code whose return could end it.
+    let peers = peers.iter().filter(|peer| peer.identity.kind != PeerKind::Node);
+    for (peer, before) in peers.map(|peer| (peer, peer.process.busy())).collect::<Vec<_>>() {
+        let is_busy = |before| peer.process.busy().is_some_and(|now| now < before + BUSY_CPU);
+        while !busy.left().is_zero() && before.is_some_and(is_busy) {
+            io_thread::sleep(BETWEEN_LOOKS_AT_BUSY).await;
+        }
+        io_thread::run(io_thread::arrived()).await;
+        while !ending.left().is_zero() && !peer.process.has_ended() && has_announced_end(peer) {
+            io_thread::sleep(BETWEEN_LOOKS).await;
+        }
+    }
+}
 
 /// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown signs of exiting for
 /// [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before then.
@@ -37,19 +64,34 @@ pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
         if matches!(condition, Condition::InCrashHandler(_)) && !std::mem::replace(&mut has_seen_handler, true) {
             deadline = Deadline::after(LOOK_AT_CRASH);
         }
-        if condition == Condition::Healthy {
-            return condition;
+        if matches!(condition, Condition::Healthy | Condition::Unknown) {
+            return doubt_failed_look(peer, of_process, condition);
         }
         if deadline.left().is_zero() {
             // The deadline has passed, but retry in one case: an earlier check found a thread in a crash handler, and
             // this check is inconclusive (`Suspect`) only because it could not stop that thread to inspect it.
             if !has_seen_handler || of_process != Condition::Suspect || spare_looks == 0 {
-                return condition;
+                return doubt_failed_look(peer, of_process, condition);
             }
             spare_looks -= 1;
         }
         Deadline::after(BETWEEN_LOOKS).passed().await;
     }
+}
+
+/// Raises a caveat if the last check of the process, which gave `of_process`, has not settled the question. Returns
+/// `condition`.
+fn doubt_failed_look(peer: &Incarnation, of_process: Condition, condition: Condition) -> Condition {
+    let why = match (of_process, condition) {
+        (Condition::Unknown, _) if peer.process.is_here() => "this process has too many open files; see `ulimit -n`",
+        (Condition::Unknown, _) => "its host did not answer in time, or could not inspect it",
+        (Condition::Suspect, Condition::Suspect) => {
+            "a thread that may be handling a crash signal could not be inspected"
+        }
+        _ => return condition,
+    };
+    peer.incidents().raise(Doubt::NotInspected { node: peer.identity.name.to_string(), why });
+    condition
 }
 
 /// Pings a node whose console has closed, to find out whether its TCP connection is still open.
@@ -65,7 +107,7 @@ pub(super) fn probe_link(peer: &Incarnation) {
 /// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
 /// unless an earlier time is already recorded. Can be called from any thread.
 pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
-    record(peer, peer.process.condition(Look::Gentle)) != Condition::Healthy
+    !matches!(record(peer, peer.process.condition(Look::Gentle)), Condition::Healthy | Condition::Unknown)
 }
 
 /// Combines `of_process` with what the origin itself knows, such as whether the peer is paused. Also records when the
@@ -77,11 +119,12 @@ fn record(peer: &Incarnation, of_process: Condition) -> Condition {
         // A paused process counts as healthy: it was healthy when the pause began, and it cannot return from a signal
         // handler while paused.
         _ if peer.pause.is_paused() => Condition::Healthy,
-        Condition::Healthy if is_suspect(peer) => Condition::Suspect,
+        Condition::Healthy | Condition::Unknown if is_suspect(peer) => Condition::Suspect,
         other => other,
     };
     let mut since = peer.life.ending_since.lock();
-    *since = (condition != Condition::Healthy).then(|| since.unwrap_or_else(Instant::now));
+    *since =
+        (!matches!(condition, Condition::Healthy | Condition::Unknown)).then(|| since.unwrap_or_else(Instant::now));
     condition
 }
 
@@ -102,6 +145,15 @@ fn is_suspect(peer: &Incarnation) -> bool {
         || peer.erlang.dump().is_some()
         || peer.link.probe.lock().is_in_doubt()
         || peer.link.behind_prefix.lock().is_some_and(is_ending)
-        || peer.console.tail().is_about_to_abort()
-        || peer.console.has_new_panic_of_main(LOOK_AT_CRASH)
+        || has_announced_end(peer)
+}
+
+/// Whether the process has printed a report that may end it. A panic hook may also abort the process after any report,
+/// once it has printed the backtrace, and the process is busy until then.
+fn has_announced_end(peer: &Incarnation) -> bool {
+    let (may_end, has_reported) = {
+        let announcements = peer.console.announcements.lock();
+        (announcements.may_end(), announcements.has_reported())
+    };
+    may_end || has_reported && peer.process.busy().is_some()
 }

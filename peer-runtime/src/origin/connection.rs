@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 use super::incarnation::Incarnation;
-use super::output::Source;
+use super::journal::Source;
 use super::pending_calls::CallAnswer;
 use super::timeline::ActivityKind;
 use super::{barrier, condition};
@@ -292,6 +292,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {
             peer.link.has_halted.store(true, Ordering::Release);
+            peer.console.announcements.lock().halt();
             peer.link.probe.lock().ended();
             return Ok(Next::Text);
         }

@@ -1,18 +1,22 @@
-//! The console of one process. It stores the process's output, wakes waiting readers, and forwards the text to the
-//! peer's owner.
+//! The console of one process. It writes the process's output to the peer's journal, wakes waiting readers, and forwards
+//! the text to the peer's owner.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
+use peer_node::node::extension::NOTE;
 use tokio::sync::Notify;
 
-use super::last_output::Tail;
+use super::announcements::Announcements;
+use super::journal::{Journal, Loss, Source};
+use super::last_output::{self, Tail};
 use super::line::Line;
 use super::line_reader::{LineReader, Splitter};
-use super::output::{Output, Source};
-use super::spool::{Loss, Spool};
+use crate::api::incident::Incident;
 use crate::api::owner::{Owner, PeerEvent};
+use crate::diag::foreign::last_words::LastWords;
 
 /// Number of output lines that an error includes.
 const ERROR_LINES: usize = 10;
@@ -21,12 +25,14 @@ pub(super) struct Console {
     name: Arc<str>,
     owner: Arc<dyn Owner>,
     since: Instant,
-    newest: Mutex<Output>,
     /// The stored output of all of the peer's processes. It is shared across restarts.
-    spool: Arc<Mutex<Spool>>,
-    /// Where the output of this process begins in the spool.
+    journal: Arc<Mutex<Journal>>,
+    /// Where the output of this process begins in the journal.
     start: u64,
+    /// How many processes of the peer have begun, including this one.
+    number: u64,
     end: Mutex<End>,
+    pub(super) announcements: Mutex<Announcements>,
     /// Notified when more output arrives, and when the peer is down.
     pub(super) printed: Notify,
     /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have already been consumed.
@@ -38,35 +44,67 @@ struct End {
     position: u64,
     /// Holds the lines that are still incomplete at `position`.
     splitter: Splitter,
+    /// Two recent positions of entries. The older one is at least a tail's length before the end, or at the start.
+    marks: [u64; 2],
+    /// The number of bytes behind the newer mark.
+    behind_mark: usize,
 }
 
 impl Console {
-    pub(super) fn new(name: Arc<str>, owner: Arc<dyn Owner>, since: Instant, spool: Arc<Mutex<Spool>>) -> Self {
-        let start = spool.lock().begin_process();
-        let end = Mutex::new(End { position: start, splitter: Splitter::default() });
+    pub(super) fn new(
+        name: Arc<str>,
+        owner: Arc<dyn Owner>,
+        since: Instant,
+        journal: Arc<Mutex<Journal>>,
+        announcements: Announcements,
+    ) -> Self {
+        let (start, number) = journal.lock().begin_process();
+        let end = Mutex::new(End { position: start, splitter: Splitter::default(), marks: [start; 2], behind_mark: 0 });
         let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
-        Self { name, owner, since, newest: Mutex::default(), spool, start, end, printed: Notify::new(), taken }
+        let announcements = Mutex::new(announcements);
+        Self { name, owner, since, journal, start, number, end, announcements, printed: Notify::new(), taken }
     }
 
     pub(super) fn print(&self, source: Source, bytes: &[u8]) {
         if bytes.is_empty() {
             return;
         }
-        let time = self.since.elapsed();
-        // Notify the owner first, so that the test's report contains every line that the test has read.
+        // Notify the owner first, so that the test's report and its incidents cover every line that the test has read.
         self.owner.event(&self.name, PeerEvent::Console(bytes));
-        self.newest.lock().push(time, bytes);
-        let loss = {
-            let (mut end, mut spool) = (self.end.lock(), self.spool.lock());
-            let loss = spool.push(source, time, bytes);
-            end.position = spool.end();
+        self.find_crashes(source, bytes);
+        self.write(source, bytes);
+        self.printed.notify_waiters();
+    }
+
+    /// Handles the incomplete last lines. Call it when the output has ended.
+    pub(super) fn finish(&self) {
+        self.owner.event(&self.name, PeerEvent::ConsoleEnd);
+        [Source::Console, Source::Stderr].into_iter().for_each(|source| self.find_crashes(source, &[]));
+    }
+
+    fn find_crashes(&self, source: Source, bytes: &[u8]) {
+        let begun = self.announcements.lock().read(source, bytes);
+        begun.into_iter().for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
+    }
+
+    fn write(&self, source: Source, bytes: &[u8]) {
+        let (time, mut end, mut journal) = (self.since.elapsed(), self.end.lock(), self.journal.lock());
+        // The entries of a process must be consecutive. The scope's console still gets a note that comes later.
+        if journal.processes() != self.number {
+            return;
+        }
+        let loss = journal.push(source, time, bytes);
+        (end.position, end.behind_mark) = (journal.end(), end.behind_mark + bytes.len());
+        if end.behind_mark >= last_output::KEPT {
+            (end.marks, end.behind_mark) = ([end.marks[1], end.position], 0);
+        }
+        if source != Source::Note {
             end.splitter.skip(source, time, bytes);
-            loss
-        };
+        }
+        drop((end, journal));
         if let Some(loss) = loss {
             self.note(&format!("from now on, {loss}"));
         }
-        self.printed.notify_waiters();
     }
 
     /// Returns a reader that starts at the first line of this process.
@@ -80,24 +118,24 @@ impl Console {
         LineReader::at(end.position, end.splitter.clone())
     }
 
-    /// Returns the spool position at which the output of this process currently ends.
+    /// Returns the journal position at which the output of this process currently ends.
     pub(super) fn end(&self) -> u64 {
         self.end.lock().position
     }
 
-    pub(super) fn spool(&self) -> &Mutex<Spool> {
-        &self.spool
+    pub(super) fn journal(&self) -> &Mutex<Journal> {
+        &self.journal
     }
 
     /// Returns all lines of this process, including an incomplete last line.
     pub(super) fn lines(&self) -> Result<Vec<Line>, Loss> {
-        LineReader::all(&self.spool, &[self.start, self.end()])
+        LineReader::all(&self.journal, &[self.start, self.end()])
     }
 
     /// Returns all lines that the peer has printed, across all its restarts.
     pub(super) fn lines_of_all_processes(&self) -> Result<Vec<Line>, Loss> {
-        let bounds = self.spool.lock().bounds();
-        LineReader::all(&self.spool, &bounds)
+        let bounds = self.journal.lock().bounds();
+        LineReader::all(&self.journal, &bounds)
     }
 
     /// Adds a note from the origin. Reports show the note among the peer's output lines.
@@ -111,23 +149,43 @@ impl Console {
     }
 
     fn remark(&self, text: &str, event: PeerEvent<'_>) {
-        let lines: String = text.lines().map(|line| format!("[peer] {line}\n")).collect();
-        self.newest.lock().push(self.since.elapsed(), lines.as_bytes());
+        let lines: String = text.lines().map(|line| format!("{NOTE}{line}\n")).collect();
+        self.write(Source::Note, lines.as_bytes());
         self.owner.event(&self.name, event);
     }
 
+    /// The newest output, with the origin's notes.
     pub(super) fn tail(&self) -> Tail {
-        self.newest.lock().tail()
+        self.newest(true)
     }
 
-    /// Whether the main thread has panicked within the last `age`, at a source location where it has not panicked
-    /// before.
-    ///
-    /// A repeated panic is ignored, because the process has already survived a panic at that location. This can happen
-    /// on a single-threaded runtime, where every task runs in the main thread.
-    pub(super) fn has_new_panic_of_main(&self, age: Duration) -> bool {
-        let now = self.since.elapsed();
-        self.newest.lock().first_panics_of_main().values().any(|time| now.saturating_sub(*time) < age)
+    fn newest(&self, with_notes: bool) -> Tail {
+        let (mut tail, mut range) =
+            (Tail::default(), Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position));
+        while !range.is_empty() {
+            let read = self.journal.lock().read(range.clone());
+            let Ok(records) = read else {
+                // Continue behind the part that is lost.
+                let behind = self.journal.lock().after_loss().0;
+                range.start = if behind > range.start { behind } else { range.end };
+                continue;
+            };
+            for record in records.iter() {
+                range.start += record.size();
+                match record.source {
+                    Source::Note if with_notes => tail.push_line(record.bytes),
+                    Source::Note => {}
+                    Source::Console | Source::Stderr => tail.push(record.bytes),
+                }
+            }
+        }
+        tail
+    }
+
+    /// Finds a one-line explanation in the output of a process that went down for `reason`.
+    pub(super) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
+        let report = self.announcements.lock().fatal(reason).map(|(_, report)| report);
+        report.map(LastWords::of_report).or_else(|| LastWords::find(&self.newest(false).text(), reason))
     }
 
     /// Returns the last lines of output, for inclusion in an error.

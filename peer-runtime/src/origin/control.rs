@@ -29,8 +29,8 @@ use super::readiness::Readiness;
 use super::state_machine::{Action, Event, Request, Rules, StateMachine};
 use super::timeline::ActivityKind;
 use super::{condition, down, erlang, leaks, post_mortem, stopping};
-use crate::api::options::{Exec, Shutdown};
-use crate::api::verdict::{self, Ending};
+use crate::api::ending::{self, Ending};
+use crate::api::options::{Exec, Shutdown, Signal};
 use crate::diag::state::PeerState;
 use crate::process::client::Spawned;
 use crate::protocol::link::tcp::Listener;
@@ -119,6 +119,8 @@ impl Control {
             let _ = reader.await;
         }
         ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
+        peer.console.finish();
+        ending.is_announced = peer.console.announcements.lock().announce(&ending.exit);
         post_mortem::examine(&peer, &ending, is_watched).await;
         io_thread::abort(&upkeep.abort_handle());
         if let Some(disk) = &self.launch_spec.disk {
@@ -130,12 +132,13 @@ impl Control {
         // Decide whether the failed boot already reports this exit to the test. The error of a failed restart does not
         // count: the caller of `restart` already has a handle to the peer, so it may ignore the error or drop the
         // future.
-        let is_reported = match self.waiter {
+        let is_starting = match self.waiter {
             Some(BootWaiter::Start { .. }) => !self.is_restart,
             Some(BootWaiter::Notify(_)) => true,
             None => false,
         };
-        down::publish(&peer, &self.launch_spec, ending, at, is_reported);
+        let bond = down::bond(&peer, &ending, self.launch_spec.linked, is_starting);
+        down::publish(&peer, ending, at, bond);
         if let Some(waiter) = self.waiter {
             waiter.fail(&peer, self.readiness.as_deref(), &reason);
         }
@@ -155,12 +158,13 @@ impl Control {
             // not show whether the node stopped gracefully.
             is_graceful: matches!(options.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
+            usual_stops: stopping::usual_exits(identity),
             exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },
             // An Erlang node exits slowly because it stops its applications first.
             is_exit_slow: !self.peer.process.is_here() || identity.kind == PeerKind::Erlang,
             unknown_end: match &options.on {
                 Some(host) => Reason::HostLost(format!("{host}: it does not answer")),
-                None => verdict::KILLED,
+                None => ending::KILLED,
             },
         }
     }
@@ -266,7 +270,12 @@ impl Control {
             }
             // The send fails if the caller has stopped waiting.
             Action::Confirm => drop(waits.confirmations.pop_front().map(|waiter| waiter.send(()))),
-            Action::Signal(signal) => peer.process.signal(peer.identity.os_pid(), signal),
+            Action::Signal(signal) => {
+                if !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2) {
+                    peer.ask_to_end();
+                }
+                peer.process.signal(peer.identity.os_pid(), signal);
+            }
             Action::AskToStop(why) => {
                 if peer.identity.options.shutdown == Shutdown::Close {
                     // With `Shutdown::Close`, `stop` returns without waiting for the exit.
@@ -275,7 +284,7 @@ impl Control {
                 if let Some(disk) = &self.launch_spec.disk {
                     disk.before_stop(why == Reason::ScopeEnded);
                 }
-                waits.step = Some(Box::pin(async move { Event::Asked(stopping::ask(&peer).await) }));
+                waits.step = Some(Box::pin(async move { Event::Asked(stopping::ask(&peer, &why).await) }));
             }
             Action::Wait(time) => {
                 let deadline = Deadline::after(time);
@@ -286,6 +295,7 @@ impl Control {
             }
             Action::Kill => {
                 self.readiness.iter().for_each(|readiness| readiness.conclude());
+                peer.ask_to_end();
                 peer.process.kill();
             }
             Action::CloseLink => peer.link.outbox.close(),

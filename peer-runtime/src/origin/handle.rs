@@ -11,18 +11,17 @@ use std::sync::{Arc, OnceLock};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
-use tokio::sync::{Notify, broadcast};
+use tokio::sync::Notify;
 
 use super::incarnation::Incarnation;
+use super::journal::Journal;
 use super::kind::PeerKind;
 use super::leniency::Leniency;
 use super::location::Location;
 use super::own_files::Copied;
 use super::scoped_names::ScopedNames;
-use super::spool::Spool;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-use crate::api::unexpected_exit::UnexpectedExit;
 use crate::disk::Device;
 use crate::process::client::SpawnRequest;
 
@@ -77,9 +76,7 @@ pub(super) struct LaunchSpec {
     pub(super) linked: bool,
     pub(super) disk: Option<Device>,
     pub(super) copied: Arc<Mutex<Copied>>,
-    pub(super) spool: Arc<Mutex<Spool>>,
-    /// Broadcasts the unexpected exits of the peer, across all its restarts.
-    pub(super) exits: broadcast::Sender<Arc<UnexpectedExit>>,
+    pub(super) journal: Arc<Mutex<Journal>>,
     pub(super) leniency: Leniency,
 }
 

@@ -15,9 +15,10 @@ use super::link::Link;
 use super::pause::Pause;
 use super::state_machine::Request;
 use super::timeline::History;
-use crate::api::options::Crashes;
+use crate::api::ending::{Cause, Ending};
+use crate::api::incidents::Incidents;
+use crate::api::observation::Observation;
 use crate::api::owner::{Owner, PeerEvent};
-use crate::api::verdict::{Cause, Ending, Observation, Verdict};
 use crate::diag::explanation::{Explanation, explained};
 use crate::diag::state::PeerState;
 use crate::process::client::Process;
@@ -43,6 +44,23 @@ impl Incarnation {
         self.owner.event(&self.identity.name, event);
     }
 
+    /// The incidents of the peer's scope.
+    pub(crate) fn incidents(&self) -> &Incidents {
+        self.owner.incidents()
+    }
+
+    /// Records that the test has received a panic of this process as an error, unless the error goes elsewhere.
+    pub(crate) fn panic_received(&self, location: &str) {
+        if self.owner.errors_reach_test() {
+            self.incidents().panic_received(&self.identity.name, location);
+        }
+    }
+
+    /// Records that the origin requests the end of the process. A report that it prints from now on announces nothing.
+    pub(crate) fn ask_to_end(&self) {
+        self.console.announcements.lock().ask_to_end();
+    }
+
     /// Records that a public function has told its caller something about the peer. `Observation::Error` is recorded
     /// only if the peer is down and the error reaches the test.
     pub(super) fn observe(&self, observation: Observation) {
@@ -53,14 +71,13 @@ impl Incarnation {
 
     /// Whether the process has ended by a crash, expected or not.
     pub(super) fn has_crashed(&self) -> bool {
-        self.life.unexpected.get().is_some_and(|exit| {
-            exit.ending.cause() == Cause::Crash && exit.verdict(false, Crashes::Fail) != Verdict::NoCrash
-        })
+        self.life.unexpected.get().is_some_and(|exit| exit.ending.cause() == Cause::Crash && !exit.is_result())
     }
 
     /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
     /// if the process exited for another reason first.
     pub(crate) async fn kill(&self, operation: &str) -> bool {
+        self.observe(Observation::Attempt);
         let was_running = !self.process.has_ended();
         if was_running {
             self.console.fault(&format!("killed by `{operation}`"));
@@ -92,7 +109,7 @@ impl Incarnation {
             return Some(Explanation::without_location(format!("the keeper failed: {error}")));
         }
         let slogan = self.erlang.slogan().map(Explanation::without_location);
-        slogan.or_else(|| self.crash_site.explain(self.console.tail().last_words(reason)))
+        slogan.or_else(|| self.crash_site.explain(self.console.last_words(reason)))
     }
 
     /// The reason as text, with its explanation.

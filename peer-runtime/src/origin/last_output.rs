@@ -2,13 +2,10 @@
 
 use std::collections::VecDeque;
 
-use peer_base::diag::reason::Reason;
-use peer_node::node::extension::NOTE;
-
-use crate::diag::foreign::last_words::{self, LastWords};
+use crate::diag::foreign::crashes;
 
 /// Number of bytes of a peer's output that are kept for reports.
-const KEPT: usize = 64 << 10;
+pub(super) const KEPT: usize = 64 << 10;
 
 /// The newest bytes that a peer printed.
 #[derive(Debug)]
@@ -36,21 +33,15 @@ impl Tail {
         self.bytes.extend(bytes);
     }
 
-    /// Finds a one-line explanation in the output of a peer that went down for `reason`. This is an abort message, the
-    /// last panic, or the last line that the process printed before it failed.
-    pub(crate) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
-        let text = self.text();
-        let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.starts_with(NOTE)).collect();
-        LastWords::find(&lines, reason)
+    /// Like [`push`](Self::push), but begins a new line if the last one is incomplete.
+    pub(super) fn push_line(&mut self, bytes: &[u8]) {
+        if self.bytes.back().is_some_and(|last| *last != b'\n') {
+            self.push(b"\n");
+        }
+        self.push(bytes);
     }
 
-    /// Whether the last panic is about to abort the process. Printing the panic's backtrace can delay the abort by up
-    /// to a second.
-    pub(crate) fn is_about_to_abort(&self) -> bool {
-        last_words::is_about_to_abort(&self.text())
-    }
-
-    fn text(&self) -> String {
+    pub(super) fn text(&self) -> String {
         let (a, b) = self.bytes.as_slices();
         String::from_utf8_lossy(&[a, b].concat()).into_owned()
     }
@@ -61,8 +52,10 @@ impl Tail {
         let text = self.text();
         let lines: Vec<&str> = text.lines().collect();
         let from = lines.len().saturating_sub(count);
-        let cause = |line: &&str| last_words::begins_crash(line);
-        match lines[..from].iter().rposition(cause).filter(|_| !lines[from..].iter().any(cause)) {
+        let cause = |line: &&str| crashes::begins_report(line);
+        // One search in all lines is much faster than one in each line.
+        let has_cause = crashes::may_have_report(&text) && !lines[from..].iter().any(cause);
+        match has_cause.then(|| lines[..from].iter().rposition(cause)).flatten() {
             Some(at) => {
                 let (to, rest) = (at + count / 2, lines.len() - (count - count / 2));
                 let left_out = format!("[{} lines are left out here]", rest - to);
@@ -77,9 +70,6 @@ impl Tail {
 mod tests {
     use super::*;
 
-    const ABORTED: Reason = Reason::Killed(6);
-    const PANICKED: Reason = Reason::Exited(101);
-
     fn lines(numbers: std::ops::Range<u32>) -> Vec<String> {
         numbers.map(|number| format!("line {number}")).collect()
     }
@@ -88,31 +78,6 @@ mod tests {
         let mut tail = Tail::default();
         tail.push(lines.join("\n").as_bytes());
         tail.lines(count).lines().map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn the_last_output_explains_an_exit() {
-        let explanation = |text: &str, reason| {
-            let mut tail = Tail::default();
-            tail.push(text.as_bytes());
-            tail.last_words(&reason).map(|words| words.to_string())
-        };
-        let panic = "ready\nthread 'main' panicked at src/main.rs:3:5:\nno quorum\nnote: run with `RUST_BACKTRACE=1`\n";
-        let explained = Some("panicked at src/main.rs:3:5: no quorum".to_owned());
-        assert_eq!([PANICKED, ABORTED].map(|reason| explanation(panic, reason)), [explained.clone(), explained]);
-        let overflow = "thread 'kv' (7) has overflowed its stack\nfatal runtime error: stack overflow, aborting\n";
-        assert_eq!(explanation(overflow, ABORTED).unwrap(), "thread 'kv' (7) has overflowed its stack");
-        let option =
-            "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\nFor more information, try '--help'.\n";
-        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "error: unexpected argument '--prot' found");
-        let option = "ls: invalid option -- 'z'\nTry 'ls --help' for more information.\n";
-        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "ls: invalid option -- 'z'");
-        let assertion = "up\nkv: raft.c:7: vote: Assertion `term >= own' failed.\n";
-        assert_eq!(explanation(assertion, ABORTED).unwrap(), "kv: raft.c:7: vote: Assertion `term >= own' failed.");
-        let full = "starting\nno space left on device\n\n[peer] closing\n";
-        assert_eq!(explanation(full, Reason::Exited(3)).unwrap(), "no space left on device");
-        let unexplained = [Reason::Exited(0), Reason::Killed(9), Reason::Killed(11), ABORTED];
-        assert!(unexplained.into_iter().all(|reason| explanation(full, reason).is_none()));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use peer_base::util::timeouts::{Deadline, GONE};
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
-use crate::api::owner::PeerEvent;
+use crate::api::incident::Incident;
 use crate::diag::leak::Leak;
 use crate::protocol::wire::keeper::LeakedProcess;
 
@@ -59,5 +59,5 @@ pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
 fn report(peer: &Incarnation, text: String) {
     let text = sanitize::without_cookies(&text);
     peer.console.note(&text);
-    peer.event(PeerEvent::Leaked(Leak { node: peer.identity.name.to_string(), text }));
+    peer.incidents().add(Incident::Leak(Leak { node: peer.identity.name.to_string(), text }));
 }

@@ -11,9 +11,9 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::leniency::Exits;
 use super::state_machine::Request;
+use crate::api::ending::Ending;
 use crate::api::observation::Observations;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::Ending;
 use crate::diag::state::PeerState;
 
 /// A request, and an optional channel that notifies the requester. The sender is dropped without an answer if the
@@ -81,7 +81,7 @@ impl Life {
     /// Whether the process has ended while a fault allowed that.
     #[cfg(feature = "faults")]
     pub(crate) fn has_left(&self) -> bool {
-        self.ending.get().is_some_and(|ending| ending.requests.may_end)
+        self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.is_crash_signal())
     }
 
     pub(super) fn status(&self) -> Status {

@@ -18,8 +18,9 @@ use super::incarnation::Incarnation;
 use super::life::Status;
 use super::peer::Peer;
 use super::state_machine::Request;
+use crate::api::ending::{Cause, Ending};
+use crate::api::observation::Observation;
 use crate::api::options::Signal;
-use crate::api::verdict::{Cause, Ending, Observation};
 use crate::diag::state::PeerState;
 
 impl Peer {
@@ -34,6 +35,7 @@ impl Peer {
     pub fn stop(&self) -> Stop {
         let current = self.current();
         Stop(Box::pin(async move {
+            current.observe(Observation::Attempt);
             let done = current.life.request_stop(Request::Stop(Reason::Stopped));
             let done = done.map_err(|status| no_process(&current, "stop", status))?;
             if done.await.is_ok() {
@@ -90,6 +92,7 @@ impl Peer {
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         let current = self.current();
         async move {
+            current.observe(Observation::Attempt);
             check_alive(&current, "kill", true)?;
             // Run on the I/O thread, because the caller may be a thread-local destructor, in which waiting with tokio
             // panics.
@@ -160,6 +163,7 @@ impl Peer {
     /// ```
     pub fn signal(&self, signal: Signal) -> Result<(), Error> {
         let current = self.current();
+        current.observe(Observation::Attempt);
         check_alive(&current, "signal", true)?;
         address::check_here(&current, "signal")?;
         current.console.fault(&format!("`signal` sent {signal}"));
@@ -234,7 +238,7 @@ async fn went_down(peer: &Incarnation, operation: &str) -> Error {
     let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
     let by = match ending.map(Ending::cause) {
         _ if ending.is_some_and(Ending::is_by_kill) => "was killed",
-        Some(Cause::Requested | Cause::FailedStop) => "was ended",
+        Some(Cause::Requested | Cause::FailedStop | Cause::UnusualStop) => "was ended",
         _ => "went down by itself",
     };
     let what = format!("the node {by} first: {reason}");

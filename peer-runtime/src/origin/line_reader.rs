@@ -1,13 +1,13 @@
-//! Reads the spool of a peer line by line.
+//! Reads the journal of a peer line by line.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 
+use super::journal::Source;
+use super::journal::{Journal, Loss};
 use super::line::Line;
-use super::output::Source;
-use super::spool::{Loss, Spool};
 use crate::util::lines;
 
 /// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
@@ -94,17 +94,17 @@ impl LineReader {
         Self { position, splitter, lines: VecDeque::new() }
     }
 
-    /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds the spool position at
+    /// Reads all lines that several consecutive processes of a peer have printed. `bounds` holds the journal position at
     /// which the output of each process begins, followed by the end position. Long lines are not split.
-    pub(super) fn all(spool: &Mutex<Spool>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
+    pub(super) fn all(journal: &Mutex<Journal>, bounds: &[u64]) -> Result<Vec<Line>, Loss> {
         let processes = || bounds.windows(2).map(|pair| pair[0]..pair[1]);
         // Check for lost output first, to avoid reading gigabytes only to fail afterwards.
-        processes().try_for_each(|process| spool.lock().check(process))?;
+        processes().try_for_each(|process| journal.lock().check(process))?;
         let mut all = Vec::new();
         for process in processes() {
             let mut reader = Self::at(process.start, Splitter { longest: usize::MAX, ..Splitter::default() });
             while reader.position < process.end {
-                reader.read(spool, process.end)?;
+                reader.read(journal, process.end)?;
                 all.extend(reader.lines.drain(..));
             }
             all.extend(reader.splitter.finish());
@@ -114,13 +114,13 @@ impl LineReader {
 
     /// Returns the next line before the position `end`. If `is_complete` is true, a last line without a line break is
     /// returned too.
-    pub(super) fn next(&mut self, spool: &Mutex<Spool>, end: u64, is_complete: bool) -> Next {
+    pub(super) fn next(&mut self, journal: &Mutex<Journal>, end: u64, is_complete: bool) -> Next {
         if let Some(line) = self.lines.pop_front() {
             return Next::Line(line);
         }
         if self.position < end {
-            if let Err(loss) = self.read(spool, end) {
-                let (position, is_cut) = spool.lock().after_loss();
+            if let Err(loss) = self.read(journal, end) {
+                let (position, is_cut) = journal.lock().after_loss();
                 *self = Self::at(position, Splitter { is_cut, ..Splitter::default() });
                 return Next::Lost(loss);
             }
@@ -134,12 +134,14 @@ impl LineReader {
         self.lines.pop_front().map_or(Next::End, Next::Line)
     }
 
-    fn read(&mut self, spool: &Mutex<Spool>, end: u64) -> Result<(), Loss> {
-        let records = spool.lock().read(self.position..end)?;
+    fn read(&mut self, journal: &Mutex<Journal>, end: u64) -> Result<(), Loss> {
+        let records = journal.lock().read(self.position..end)?;
         for record in records.iter() {
             let mut found =
                 |bytes, begun| self.lines.push_back(Line::new(bytes, begun, record.source == Source::Stderr));
-            self.splitter.push(record.source, record.time, record.bytes, &mut found);
+            if record.source != Source::Note {
+                self.splitter.push(record.source, record.time, record.bytes, &mut found);
+            }
             self.position += record.size();
         }
         Ok(())

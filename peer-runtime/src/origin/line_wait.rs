@@ -14,10 +14,10 @@ use peer_base::util::timeouts::{CALL, Deadline, display};
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::incarnation::Incarnation;
+use super::journal::Loss;
 use super::line::Line;
 use super::line_reader::{LineReader, Next};
-use super::spool::Loss;
-use crate::api::verdict::Observation;
+use crate::api::observation::Observation;
 use crate::diag::state::PeerState;
 
 /// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
@@ -185,7 +185,7 @@ async fn search(
     let (state, end) = (peer.life.state(), peer.console.end());
     let is_complete = matches!(state, PeerState::Down(_));
     loop {
-        let next = reader.lock().next(peer.console.spool(), end, is_complete);
+        let next = reader.lock().next(peer.console.journal(), end, is_complete);
         match next {
             Next::Line(line) if pattern.as_mut().is_none_or(|pattern| pattern.accepts(&line)) => return Some(Ok(line)),
             Next::Line(_) => {}

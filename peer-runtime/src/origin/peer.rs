@@ -22,12 +22,12 @@ use super::call::Call;
 use super::call_name::CallName;
 use super::handle::Handle;
 use super::incarnation::Incarnation;
+use super::journal::Loss;
 use super::line::Line;
 use super::line_wait::{LinePattern, LineWait};
 use super::send;
-use super::spool::Loss;
+use crate::api::observation::Observation;
 use crate::api::options::StartOptions;
-use crate::api::verdict::Observation;
 use crate::diag::state::PeerState;
 
 /// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
@@ -213,7 +213,7 @@ impl Peer {
         let current = self.current();
         let state = current.life.state();
         if matches!(state, PeerState::Down(_)) {
-            current.observe(Observation::Reason);
+            current.observe(Observation::State);
         }
         state
     }
@@ -496,12 +496,6 @@ impl Peer {
     /// The current process of the peer, which a restart replaces.
     pub(crate) fn current(&self) -> Arc<Incarnation> {
         self.handle.current()
-    }
-
-    /// Subscribes to the future unexpected exits of this peer, across its restarts.
-    #[cfg(feature = "faults")]
-    pub(crate) fn exits(&self) -> tokio::sync::broadcast::Receiver<Arc<crate::api::unexpected_exit::UnexpectedExit>> {
-        self.handle.launch_spec().exits.subscribe()
     }
 
     #[cfg(feature = "faults")]

@@ -7,8 +7,8 @@ use peer_inspect as stacks;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
+use crate::api::ending::{Cause, Ending, KILLED};
 use crate::api::options::Exec;
-use crate::api::verdict::{Cause, Ending, KILLED};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";

@@ -19,7 +19,7 @@ use tokio::task::JoinHandle;
 use super::connection::{self, ConnectionContext, ConnectionEvent};
 use super::handle::LaunchSpec;
 use super::incarnation::Incarnation;
-use super::output::Source;
+use super::journal::Source;
 use crate::api::options::{Input, ReadyCondition};
 use crate::diag::boot::BootPhase;
 use crate::process::client::SpawnRequest;
@@ -187,6 +187,10 @@ impl Readiness {
         let is_recent = findings.schedule.finish(number, now, self.attempts.pause(now));
         match look {
             Look::Ready => return Some(ConnectionEvent::Ready),
+            Look::Unclear(doubt) => {
+                context.peer.incidents().raise(doubt);
+                return Some(ConnectionEvent::Ready);
+            }
             Look::Never { problem, hint } => {
                 context.peer.console.note("`peer` stopped this program, because its option `ready` cannot be checked");
                 findings.problem = Some((format!("{problem}; the program was stopped"), hint));

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use peer_base::util::name;
 use peer_node::diag::error::Error;
-use tokio::sync::broadcast;
 
 use super::handle::{Adopter, LaunchSpec};
 use super::kind::PeerKind;
@@ -16,9 +15,6 @@ use crate::api::options::StartOptions;
 use crate::api::owner::PeerEvent;
 use crate::disk::Device;
 use crate::process::launch;
-
-/// How many exit events of one peer are buffered for a slow subscriber.
-const EXITS: usize = 8;
 
 /// Builds the launch specification for the first start of a peer. `given` holds the options as the user wrote them.
 /// `options` holds the same options plus the peer's endpoint in the test network.
@@ -63,8 +59,7 @@ pub(super) async fn first(
         owner,
         linked,
         copied: Arc::default(),
-        spool: Arc::default(),
-        exits: broadcast::channel(EXITS).0,
+        journal: Arc::default(),
         leniency: Default::default(),
     })
 }

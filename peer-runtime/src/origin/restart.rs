@@ -14,8 +14,8 @@ use super::lifecycle::io_thread_ended;
 use super::peer::Peer;
 use super::state_machine::Request;
 use super::{boot, resolve};
+use crate::api::observation::Observation;
 use crate::api::options::StartOptions;
-use crate::api::verdict::Observation;
 
 const RESTART: &str = "restart";
 
@@ -155,6 +155,7 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     // scope may end at any time.
     handle.adopt()?;
     let old = peer.current();
+    old.observe(Observation::Attempt);
     // The request fails if the peer is already stopping or down.
     let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
     old.life.wait_gone().await;

@@ -12,8 +12,8 @@ use std::time::Duration;
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::KILLED;
 
+use crate::api::ending::{self, Ending, Requests, StopRequest};
 use crate::api::options::Signal;
-use crate::api::verdict::{self, Ending, Requests, StopRequest};
 use crate::diag::caveat::Escalation;
 use crate::protocol::wire::keeper::{Condition, Look};
 
@@ -30,6 +30,8 @@ pub(super) struct Rules {
     pub(super) grace: Duration,
     /// Whether a stop requested by the test counts as failed unless the process exits successfully within `grace`.
     pub(super) is_graceful: bool,
+    /// The exits of a healthy process after a stop, besides status 0 and SIGTERM.
+    pub(super) usual_stops: Vec<Reason>,
     /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
     pub(super) exit_after_link: Duration,
     /// Whether the exit status may arrive much later than `exit_after_link`, even if the origin sees no sign of an
@@ -189,9 +191,9 @@ impl StateMachine {
         let signal = match condition {
             Condition::Ending => None,
             Condition::InCrashHandler(signal) => Some(signal),
-            // `Suspect` means that the process showed signs of a crash. It has not exited during the check, so treat it
-            // as healthy.
-            Condition::Healthy | Condition::Suspect => {
+            // `Suspect` means that the process showed signs of a crash. It has not exited during the check, so deliver
+            // the request. The signs, or the failure of the check, are incidents of their own.
+            Condition::Healthy | Condition::Suspect | Condition::Unknown => {
                 let mut actions = self.queue.pop_front().map(|request| self.deliver(request)).unwrap_or_default();
                 actions.extend(self.examine_next().filter(|_| !matches!(self.phase, Phase::Killing { .. })));
                 return actions;
@@ -234,10 +236,12 @@ impl StateMachine {
     }
 
     fn record_stop(&mut self, why: Reason, must_succeed: bool) {
-        self.delivered.stop = Some(StopRequest { why, must_succeed, has_halted: false, exceeded: None });
+        let usual = self.rules.usual_stops.clone();
+        self.delivered.stop = Some(StopRequest { why, must_succeed, usual, has_halted: false, exceeded: None });
     }
 
     fn kill(&mut self, reason: Option<Reason>) -> Vec<Action> {
+        self.delivered.stop.iter_mut().filter(|_| reason.is_none()).for_each(|stop| stop.usual.push(ending::KILLED));
         self.phase = Phase::Killing { reason, is_first_wait: true };
         vec![Action::Kill, Action::Wait(FIRST_CHECK)]
     }
@@ -279,13 +283,16 @@ impl StateMachine {
             self.record_stop(why.clone(), false);
         }
         let (exit, is_orderly) = match std::mem::replace(&mut self.phase, Phase::Ended) {
-            Phase::Killing { reason: Some(Reason::Killed(_)), .. } if exit != verdict::KILLED => (exit, false),
+            Phase::Killing { reason: Some(Reason::Killed(_)), .. } if exit != ending::KILLED => (exit, false),
             Phase::Killing { reason, .. } => (reason.unwrap_or(exit), false),
             _ => (exit.clone(), matches!(exit, Reason::Exited(_))),
         };
-        vec![Action::End { ending: Ending { exit, requests: std::mem::take(&mut self.delivered) }, is_orderly }]
+        let ending = Ending { exit, requests: std::mem::take(&mut self.delivered), is_announced: false };
+        vec![Action::End { ending, is_orderly }]
     }
 }
 
+#[cfg(test)]
+mod silence;
 #[cfg(test)]
 mod tests;

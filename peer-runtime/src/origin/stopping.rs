@@ -1,18 +1,36 @@
 //! Asks a process to stop, as specified by the peer's option `shutdown`.
 
+use peer_base::diag::reason::Reason;
 use peer_node::protocol::wire::message::{self, ToPeer};
 
-use super::backtraces;
+use super::identity::Identity;
 use super::incarnation::Incarnation;
+use super::{backtraces, condition};
+use crate::api::ending::deaths_by;
 use crate::api::options::{Shutdown, Signal};
-use crate::api::owner::PeerEvent;
-use crate::diag::caveat::{Caveat, Doubt, Escalation};
+use crate::diag::caveat::{Doubt, Escalation};
 
-/// Asks the process to stop. Returns whether the request could be sent.
-pub(super) async fn ask(peer: &Incarnation) -> bool {
+/// The programs that exit with another status than 0 after an orderly stop by SIGTERM.
+const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
+
+/// Returns the exits of a healthy process after a stop, besides status 0 and SIGTERM.
+pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
+    let runs = |program| identity.command_line.iter().any(|word| word.to_string_lossy().contains(program));
+    let habits = HABITS.into_iter().filter(|(program, _)| runs(*program)).map(|(_, status)| Reason::Exited(status));
+    let signal = if let Shutdown::Signal(signal, _) = identity.options.shutdown { Some(signal) } else { None };
+    habits.chain(signal.into_iter().flat_map(deaths_by)).collect()
+}
+
+/// Asks the process to stop for the reason `why`. Returns whether the request could be sent.
+pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     // Resume the node first, because a paused node cannot act on the request.
     peer.undo_pause().await;
     backtraces::fetch_all(peer).await;
+    // An ending scope has done this for all its peers, before it stopped the first one.
+    if *why != Reason::ScopeEnded {
+        condition::come_to_rest(&[peer]).await;
+    }
+    peer.ask_to_end();
     let by_signal = |signal: Signal| {
         peer.console.note(&format!("sent {signal} to stop it"));
         peer.process.signal(peer.identity.os_pid(), signal);
@@ -33,5 +51,5 @@ pub(super) async fn ask(peer: &Incarnation) -> bool {
 /// Reports that a stop had to be escalated to SIGKILL.
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
-    peer.event(PeerEvent::Caveat(Caveat::new(Doubt::Killed { node: peer.identity.name.to_string(), why })));
+    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why });
 }

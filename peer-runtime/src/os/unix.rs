@@ -6,6 +6,7 @@ mod children;
 pub(crate) mod limits;
 pub(crate) mod open_files;
 pub(crate) mod process_tag;
+mod search;
 pub(crate) mod secure_dir;
 #[cfg(feature = "harness")]
 mod terminate;
@@ -14,5 +15,6 @@ pub(crate) use addresses::addresses;
 #[cfg(hosts)]
 pub(crate) use addresses::interfaces;
 pub(crate) use children::{Exit, Intercept, SpawnPlan, Step, next_ended};
+pub(crate) use search::contains;
 #[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

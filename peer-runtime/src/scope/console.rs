@@ -10,9 +10,6 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
 
-#[cfg(feature = "test")]
-use super::printed_panics::PrintedPanic;
-use super::printed_panics::PrintedPanics;
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
 
@@ -51,13 +48,6 @@ pub(crate) enum LineKind {
 }
 
 impl Line {
-    /// Whether this library wrote the line, as opposed to the node's own code. The field `kind` is not enough to tell,
-    /// because the notes that this library prints inside a node arrive as ordinary output.
-    #[cfg(feature = "test")]
-    pub(crate) fn is_note(&self) -> bool {
-        self.text.starts_with(NOTE)
-    }
-
     pub(crate) fn bytes(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }
@@ -91,7 +81,6 @@ struct ConsoleState {
     partial: HashMap<String, Vec<u8>>,
     /// The label of each node that has one.
     labels: HashMap<String, Arc<str>>,
-    panics: PrintedPanics,
     log: BoundedLog<Line>,
 }
 
@@ -103,8 +92,8 @@ impl Console {
     /// Creates a console that splits lines after `longest` bytes (which must be at least 4), and keeps up to `kept`
     /// bytes in its log.
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
-        let (partial, labels, panics) = Default::default();
-        let state = ConsoleState { partial, labels, panics, log: BoundedLog::new(kept) };
+        let (partial, labels) = Default::default();
+        let state = ConsoleState { partial, labels, log: BoundedLog::new(kept) };
         Self { since: Instant::now(), state: Mutex::new(state), sink: Sink::Log, longest }
     }
 
@@ -175,7 +164,6 @@ impl Console {
     }
 
     fn show(&self, state: &mut ConsoleState, node: &str, kind: LineKind, line: &[u8]) {
-        state.panics.line(node, line);
         match &self.sink {
             Sink::Stderr => {
                 let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
@@ -213,11 +201,6 @@ impl Console {
 
     pub(super) fn since(&self) -> Instant {
         self.since
-    }
-
-    /// Returns the panics that the nodes printed to this console.
-    pub(super) fn panics(&self) -> Vec<PrintedPanic> {
-        self.state.lock().panics.all()
     }
 
     /// The logged lines, oldest first.

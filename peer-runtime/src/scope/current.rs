@@ -13,6 +13,7 @@ use peer_node::node;
 use super::handle::Scope;
 use crate::api::options::StartOptions;
 use crate::api::owner::{PeerEvent, PeerEvents};
+use crate::api::warning::{Policy, Warning};
 use crate::origin::Start;
 use crate::os::thread::Mark;
 
@@ -82,7 +83,7 @@ pub(crate) fn has_entered() -> bool {
     entered().is_some()
 }
 
-fn scope_or_root() -> Scope {
+pub(super) fn scope_or_root() -> Scope {
     scope().unwrap_or_else(|| root().clone())
 }
 
@@ -145,8 +146,9 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// `start/1`.
 ///
 /// Use it for a server that is stored in a static and shared by all tests of an executable. The directory and the ports
-/// of the test that started the peer are kept for as long as the peer exists. A crash of the peer does not by itself
-/// fail a test, but it appears at the top of the report of each test that fails afterwards.
+/// of the test that started the peer are kept for as long as the peer exists. A crash of the peer is a
+/// [warning](crate::Warning::Crash), so it fails the run only in strict mode. It also appears at the top of the report of
+/// each test that fails afterwards.
 ///
 /// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is first polled.
 ///
@@ -251,6 +253,21 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 /// ```
 pub fn free_port() -> Result<u16, Error> {
     checked("free_port")?.resources().ports.lease()
+}
+
+/// Declares that the calling test expects this kind of warning. The test then does not print it, and strict mode does
+/// not fail the test for it.
+///
+/// It applies to the whole test, including what happened before the call, and to the peers that the test shares with
+/// other tests while it runs. In the init hook of a group, it also applies to the tests of that group. Outside a test,
+/// it applies to the scope of the program. `#[peer_test]` and `#[peer_group]` take the same kinds as
+/// `allow = ["panic"]`.
+///
+/// ```
+/// peer::allow(peer::Warning::Panic); // the server catches the panics of its request handlers
+/// ```
+pub fn allow(kind: Warning) {
+    scope_or_root().incidents().add_policy(Policy::default().allowing(&[kind]));
 }
 
 /// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local

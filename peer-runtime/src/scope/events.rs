@@ -12,10 +12,11 @@ use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
 use super::{program, route};
-use crate::api::observation;
+use crate::api::incident::Incident;
+use crate::api::incidents::Incidents;
+use crate::api::observation::{self, Observation};
 use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
-use crate::api::verdict::Observation;
 use crate::origin::{Adopter, Handle, Peer, ScopedNames};
 
 impl PeerEvents for Scope {
@@ -33,21 +34,8 @@ impl PeerEvents for Scope {
             }
             #[cfg(feature = "faults")]
             PeerEvent::Band(band) => self.add_band(band),
-            // Record leaked processes only for a test's report. Outside a test, they appear only on the console.
-            PeerEvent::Leaked(leak) if self.is_test() => self.0.leaks.lock().push(leak),
-            PeerEvent::Leaked(_) => {}
-            PeerEvent::Exited(exit) if self.is_test() || program::is_ended_by_harness() => {
-                self.0.incidents.exited(exit)
-            }
-            PeerEvent::Exited(_) => {}
-            PeerEvent::UnlinkedCrash(exit) => self.0.incidents.unlinked_crash(exit),
-            PeerEvent::PanicReceived(location) => self.0.incidents.panic_received(name, location),
-            PeerEvent::Caveat(caveat) if self.is_test() => self.caveats().add(caveat),
-            // Outside a test, there is no report to add the caveat to. The console already shows its cause, such as a
-            // killed peer or a power loss.
-            PeerEvent::Caveat(_) => {}
-            PeerEvent::Crashed { at, is_trap: false, .. } if self.0.incidents.is_late(name, at) => {}
-            PeerEvent::Crashed { report, .. } => {
+            PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
+            PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
                     // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
@@ -69,6 +57,10 @@ impl PeerEvents for Scope {
 }
 
 impl Owner for Scope {
+    fn incidents(&self) -> &Incidents {
+        self.incidents()
+    }
+
     fn errors_reach_test(&self) -> bool {
         // A running history operation or cleanup may receive the error instead of the test. Check for those in the
         // enclosing groups too, because a test may use a group's peers and histories.

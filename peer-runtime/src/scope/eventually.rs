@@ -11,7 +11,9 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::current;
 use super::lane::Attempts;
+use crate::api::answer::{Answer, answer};
 use crate::api::look::Look;
+use crate::diag::caveat::Doubt;
 use crate::diag::foreign::client_errors;
 
 /// The pause after the first attempt, and the longest pause between two attempts.
@@ -28,6 +30,11 @@ const UNFINISHED: &str = "it did not finish";
 /// Calls `look` repeatedly until it returns `true`, `Some` or `Ok`, or until `limit` has passed. The limit can be
 /// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to 100
 /// ms.
+///
+/// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)` and `Ok(Err(_))`. So the
+/// closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a [warning](crate::Warning::Answer).
+/// So does a more deeply nested `Result` or `bool` that this function cannot look into. To receive a `false` or a `None`
+/// as the result, return it in a tuple.
 ///
 /// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
 /// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.
@@ -96,8 +103,12 @@ where
             record(Some(UNFINISHED));
             return give_up(looks, UNFINISHED, was_quick && begun.elapsed() < QUICK);
         };
-        let last = match seen.found() {
-            Ok(found) => {
+        let last = match answer(seen) {
+            Ok(Answer { found, unclear }) => {
+                if let Some(answer) = unclear {
+                    let doubt = Doubt::UnclearAnswer { wait: format!("`eventually` at {at}"), answer };
+                    current::scope_or_root().incidents().raise(doubt);
+                }
                 record(None);
                 return Ok(found);
             }

@@ -3,7 +3,6 @@
 use std::fmt;
 use std::sync::{Arc, OnceLock};
 
-use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::api::mailbox::Mailboxes;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
@@ -13,14 +12,13 @@ use super::barriers::Barriers;
 use super::console::Console;
 #[cfg(feature = "test")]
 use super::console::Show;
-use super::incidents::Incidents;
 use super::lane::Lane;
 use super::peers::Peers;
 use super::program;
+use crate::api::incidents::Incidents;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
-use crate::diag::caveat::Caveats;
-use crate::diag::leak::Leak;
+use crate::api::warning::Policy;
 use crate::net::ScopeNetwork;
 use crate::origin::{self, ScopedNames, Start};
 use crate::resources::Resources;
@@ -71,9 +69,7 @@ pub(super) struct ScopeState {
     pub(super) ended: OnceLock<String>,
     /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to no test.
     pub(super) listener: Option<Listener>,
-    pub(super) leaks: Mutex<Vec<Leak>>,
-    pub(super) incidents: Incidents,
-    caveats: Arc<Caveats>,
+    incidents: Arc<Incidents>,
     consumers: Arc<Consumers>,
     /// The scopes of the enclosing groups. This scope may use their peers.
     outer: Vec<Scope>,
@@ -83,6 +79,9 @@ pub(super) struct ScopeState {
     records: records::Records,
     #[cfg(feature = "faults")]
     explorations: explorations::Explorations,
+    /// What the nemesis and the histories record. Its type belongs to a later layer.
+    #[cfg(feature = "faults")]
+    trial: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
     pub(super) resources: Arc<Resources>,
 }
 
@@ -112,6 +111,9 @@ impl Scope {
     ) -> Self {
         let peers = Arc::<Peers>::default();
         let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
+        let Policy { is_strict, allowed, .. } =
+            outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy());
+        let policy = Policy { is_strict, allowed, ..Policy::default() };
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -121,9 +123,7 @@ impl Scope {
             console: Arc::new(console),
             ended: OnceLock::new(),
             listener,
-            leaks: Mutex::default(),
-            incidents: Incidents::default(),
-            caveats: Arc::default(),
+            incidents: Arc::new(Incidents::new(policy)),
             consumers: Arc::default(),
             network: ScopeNetwork::inside(outer.last().map(Self::network)),
             outer,
@@ -132,6 +132,8 @@ impl Scope {
             records: records::Records::new(),
             #[cfg(feature = "faults")]
             explorations: Default::default(),
+            #[cfg(feature = "faults")]
+            trial: OnceLock::new(),
             resources: Arc::new(resources),
         }))
     }
@@ -150,7 +152,7 @@ impl Scope {
         self.0.mailboxes.id()
     }
 
-    pub(super) fn is_test(&self) -> bool {
+    pub(crate) fn is_test(&self) -> bool {
         self.0.listener.is_some()
     }
 
@@ -207,9 +209,14 @@ impl Scope {
         std::iter::once(self).chain(self.outer())
     }
 
-    /// Returns the caveats: reasons why a passing test proves less than it appears to.
-    pub(crate) fn caveats(&self) -> &Arc<Caveats> {
-        &self.0.caveats
+    pub(crate) fn incidents(&self) -> &Arc<Incidents> {
+        &self.0.incidents
+    }
+
+    /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
+    #[cfg(feature = "faults")]
+    pub(crate) fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
+        Arc::clone(self.0.trial.get_or_init(|| new())).downcast().expect("all trials have the same type")
     }
 
     /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a

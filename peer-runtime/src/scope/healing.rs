@@ -32,7 +32,7 @@ async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
         match peer.restart().await {
             // This is no error, because the test may have replaced the peer with another one.
             Err(error) if error.is_name_in_use() => {
-                scope.caveats().raise(Doubt::NotRestarted(peer.id().name.to_string()));
+                scope.incidents().raise(Doubt::NotRestarted(peer.id().name.to_string()));
                 Ok(())
             }
             restarted => restarted,

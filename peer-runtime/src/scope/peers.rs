@@ -139,6 +139,16 @@ impl Peers {
         .collect()
     }
 
+    /// Makes all peers end with the scope.
+    pub(super) fn end_survival(&self) {
+        self.entries.lock().iter_mut().for_each(|entry| entry.survives = false);
+    }
+
+    /// The peers that end with the scope, and are not down.
+    pub(super) fn ending_with_scope(&self) -> Vec<Arc<Incarnation>> {
+        self.running(|entry| !entry.survives)
+    }
+
     /// The peers to which a handle exists outside the scope.
     pub(super) fn held(&self) -> Vec<Peer> {
         self.entries.lock().iter().filter(|entry| entry.is_held()).map(|entry| entry.peer.clone()).collect()
@@ -181,20 +191,19 @@ impl Peers {
 
     /// The linked peers that are not down.
     pub(super) fn linked(&self) -> Vec<Arc<Incarnation>> {
-        let is_up = |peer: &Arc<Incarnation>| !peer.life.is_down();
-        self.entries
-            .lock()
-            .iter()
-            .filter(|entry| entry.is_linked)
-            .map(|entry| entry.peer.current())
-            .filter(is_up)
-            .collect()
+        self.running(|entry| entry.is_linked)
     }
 
-    /// Finds the linked peers that have already begun to exit by themselves. The peers are queried immediately; the
-    /// future completes once the processes of the exiting peers are gone.
+    fn running(&self, is_wanted: fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
+        let entries = self.entries.lock();
+        entries.iter().filter(is_wanted).map(|entry| entry.peer.current()).filter(|it| !it.life.is_down()).collect()
+    }
+
+    /// Finds the peers that have already begun to exit by themselves. The peers are queried immediately; the future
+    /// completes once the processes of the exiting peers are gone.
     pub(super) fn ending(&self) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
-        let asked: Vec<_> = self.linked().into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
+        let peers = self.running(|entry| entry.is_linked || !entry.survives);
+        let asked: Vec<_> = peers.into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
         async {
             let mut ending = Vec::new();
             for (is_running, peer) in asked {

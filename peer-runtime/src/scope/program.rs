@@ -26,7 +26,7 @@ enum End {
 
 static END: Mutex<End> = Mutex::new(End::Exit);
 
-/// Declares that this process runs tests, so that the harness ends the scope of the program.
+/// Declares that the harness ends the scope of the program when this process exits.
 #[cfg(feature = "test")]
 pub(crate) fn let_harness_end() {
     *END.lock() = End::Harness;

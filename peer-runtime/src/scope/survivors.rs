@@ -12,9 +12,8 @@ use super::console::Line;
 use super::handle::Scope;
 use super::peers::Process;
 use super::program::is_ended_by_harness;
-use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::Verdict;
+use crate::api::verdict::{Concern, Verdict};
 use crate::origin::{Incarnation, Snapshot};
 
 /// The scopes that have survivors, oldest first.
@@ -51,13 +50,12 @@ impl Process {
     /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not count, because its
     /// exit status is just its result.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
-        let is_result = |exit: &UnexpectedExit| exit.is_tool && exit.verdict(false, Crashes::Fail) == Verdict::NoCrash;
-        self.current.life.unexpected_exit().filter(|exit| !is_result(exit))
+        self.current.life.unexpected_exit().filter(|exit| !exit.is_result())
     }
 
     /// Returns the peer's crash, if no test has observed it.
     fn unknown_crash(&self) -> Option<Arc<UnexpectedExit>> {
-        self.exit().filter(|exit| exit.verdict(false, Crashes::Fail) == Verdict::Fails)
+        self.exit().filter(|exit| exit.is_unknown_crash())
     }
 
     /// Returns whether a later test may depend on this peer, or whether its crash has yet to be reported.
@@ -77,7 +75,8 @@ impl UnlinkedExit {
     /// Returns whether this exit can explain a test failure at `time`. For a peer that several tests share, the exit
     /// counts even if one test has already noticed it through a failed call. The other tests do not know about it.
     pub(crate) fn may_explain(&self, time: Instant) -> bool {
-        self.exit.may_explain(time) || self.is_shared && self.exit.verdict(false, Crashes::Fail) == Verdict::Excused
+        let is_seen_as_error = self.exit.plain_verdict(Instant::now()) == Verdict::Warns(Concern::SeenOnlyAsError);
+        self.exit.may_explain(time) || self.is_shared && is_seen_as_error
     }
 }
 
@@ -139,15 +138,6 @@ impl Scope {
         self.0.ended.get().is_some()
     }
 
-    /// Stops the scope's survivors according to their shutdown policies. A crash that has already begun is not
-    /// attributed to this stop.
-    pub(crate) async fn stop_survivors(&self) {
-        for peer in self.survivors() {
-            peer.current.life.finish_crash().await;
-        }
-        self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
-    }
-
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
     /// its peers.
     pub(crate) fn forget_peers(&self) {
@@ -155,7 +145,7 @@ impl Scope {
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
         // packet capture.
         self.network().end();
-        if self.0.peers.survivors().is_empty() {
+        if self.0.peers.survivors().is_empty() && self.incidents().unsettled().is_empty() {
             SCOPES.lock().retain(|scope| scope.id() != self.id());
         }
     }

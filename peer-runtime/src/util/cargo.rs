@@ -15,4 +15,6 @@ pub(crate) use directories::is_built;
 #[cfg(feature = "test")]
 pub(crate) use directories::workspace_root;
 pub(crate) use directories::{Profile, output_dir};
+#[cfg(feature = "test")]
+pub(crate) use private_layout::has_name_of_test;
 pub(crate) use programs::{build_command, outdated, relocated};

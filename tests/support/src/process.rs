@@ -114,6 +114,7 @@ pub fn without_harness(command: &mut Command) -> &mut Command {
     for name in [
         "PEER_BOOT_DEBUG",
         "PEER_FAIL_ON_SKIP",
+        "PEER_STRICT",
         "GITHUB_STEP_SUMMARY",
         "RUST_TEST_NOCAPTURE",
         "RUST_TEST_THREADS",

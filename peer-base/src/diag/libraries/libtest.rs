@@ -10,6 +10,12 @@ pub const CALLER: &[&str] = &["4test28___rust_begin_short_backtrace", "4test28__
 /// An executable with one of these symbols has libtest. The `main` that the compiler generates calls the first one.
 pub const RUNNERS: &[&str] = &["16test_main_static", "17run_tests_console"];
 
+/// Returns a text that every executable with libtest contains, even if it is stripped: the name of a private variable.
+/// It is built at run time, so that this crate does not put it into other executables.
+pub fn private_variable() -> String {
+    std::hint::black_box("__rust_test_invoke").to_ascii_uppercase()
+}
+
 /// The symbol of the function that prints the error of a test. In the standard library, only `Termination::report`
 /// calls it.
 pub const PRINTS_RESULT: &[&str] = &["23attempt_print_to_stderr"];

@@ -66,6 +66,16 @@ pub fn is_exiting(pid: u32) -> bool {
     info(pid).map_or_else(|error| error.raw_os_error() == Some(libc::ESRCH), |info| info.pbi_flags & EXITING != 0)
 }
 
+/// Always `None`, because this module does not read the states of threads.
+pub fn busy(_: u32) -> Option<Duration> {
+    None
+}
+
+/// Always true, because the inspection needs no descriptor.
+pub fn can_inspect(_: u32) -> bool {
+    true
+}
+
 pub fn all() -> impl Iterator<Item = u32> {
     let mut pids = vec![0_u32; PIDS];
     // SAFETY: `proc_listallpids` receives the size of the buffer in bytes. It returns the number of pids.

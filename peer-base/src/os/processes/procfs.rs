@@ -83,11 +83,8 @@ pub struct Activity {
 
 impl Activity {
     pub fn read(pid: u32) -> Option<Self> {
-        let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-        // The user time and the system time are fields 14 and 15 of the `stat` file.
-        let ticks: u64 = after_name(&stat)?.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
         let is_runnable = |stat: Vec<u8>| after_name(&stat).and_then(|mut fields| fields.next()) == Some("R");
-        Some(Self { is_runnable: thread_stats(pid).any(is_runnable), cpu_time: Duration::from_millis(ticks * 10) })
+        Some(Self { is_runnable: thread_stats(pid).any(is_runnable), cpu_time: cpu_time(pid)? })
     }
 }
 
@@ -101,6 +98,26 @@ pub fn is_exiting(pid: u32) -> bool {
         // about the process.
         Err(error) => matches!(error.raw_os_error().map(Errno::from_raw_os_error), Some(Errno::NOENT | Errno::SRCH)),
     }
+}
+
+/// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits for a disk.
+pub fn busy(pid: u32) -> Option<Duration> {
+    let is_busy = |stat: Vec<u8>| matches!(after_name(&stat).and_then(|mut fields| fields.next()), Some("R" | "D"));
+    thread_stats(pid).any(is_busy).then(|| cpu_time(pid))?
+}
+
+fn cpu_time(pid: u32) -> Option<Duration> {
+    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
+    // The user time and the system time are fields 14 and 15 of the `stat` file.
+    let ticks: u64 = after_name(&stat)?.skip(11).take(2).filter_map(|field| field.parse::<u64>().ok()).sum();
+    Some(Duration::from_millis(ticks * 10))
+}
+
+/// Whether this process has enough free descriptors to inspect the threads of a process.
+pub fn can_inspect(pid: u32) -> bool {
+    let opened = [(); 2].map(|()| fs::File::open(format!("/proc/{pid}/task")));
+    let is_short = |error: &std::io::Error| matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE));
+    !opened.iter().any(|file| file.as_ref().is_err_and(is_short))
 }
 
 fn thread_stats(pid: u32) -> impl Iterator<Item = Vec<u8>> {

@@ -34,6 +34,11 @@ pub(crate) fn is_trap(signal: i32) -> bool {
     matches!(signal, SIGSEGV | SIGBUS | SIGILL | SIGFPE)
 }
 
+/// Whether this signal reports an error of the process itself.
+pub(crate) fn is_crash_signal(signal: i32) -> bool {
+    is_trap(signal) || matches!(signal, SIGABRT | SIGSYS | SIGTRAP)
+}
+
 /// Whether the default action of this signal dumps core.
 pub fn dumps_core(signal: i32) -> bool {
     is_trap(signal) || matches!(signal, SIGABRT | SIGQUIT | SIGSYS | SIGTRAP | SIGXCPU | SIGXFSZ)

@@ -1,39 +1,58 @@
 use super::*;
+use crate::api::ending::{KILLED, Requests, StopRequest};
+use crate::api::options::Signal;
 
 const ABORTED: Reason = Reason::Killed(6);
 const SEGFAULT: Reason = Reason::Killed(11);
 const TERMINATED: Reason = Reason::Killed(15);
+const LINKED: Traits = Traits { bond: Bond::Linked, is_tool: false, crashes: None };
+
+fn requested(requests: Requests, exit: Reason) -> Ending {
+    Ending { exit, requests, is_announced: false }
+}
 
 fn unasked(exit: Reason) -> Ending {
-    Ending { exit, requests: Requests::default() }
+    requested(Requests::default(), exit)
 }
 
 fn killed(exit: Reason) -> Ending {
-    Ending { exit, requests: Requests { kill: true, ..Requests::default() } }
+    requested(Requests { kill: true, ..Requests::default() }, exit)
 }
 
 fn signalled(signal: Signal, exit: Reason) -> Ending {
-    Ending { exit, requests: Requests { signals: vec![signal], ..Requests::default() } }
+    requested(Requests { signals: vec![signal], ..Requests::default() }, exit)
 }
 
 fn stopped(must_succeed: bool, has_halted: bool, exit: Reason) -> Ending {
-    let stop = StopRequest { why: Reason::Stopped, must_succeed, has_halted, exceeded: None };
-    Ending { exit, requests: Requests { stop: Some(stop), ..Requests::default() } }
+    let usual = vec![Reason::Exited(130)];
+    let stop = StopRequest { why: Reason::Stopped, must_succeed, usual, has_halted, exceeded: None };
+    requested(Requests { stop: Some(stop), ..Requests::default() }, exit)
 }
 
-fn facts(ending: &Ending) -> Facts<'_> {
-    Facts { ending, is_tool: false, is_late: false, observed: &[], policy: Crashes::Fail }
+fn announced(ending: Ending) -> Ending {
+    Ending { is_announced: true, ..ending }
+}
+
+fn end(ending: &Ending) -> End<'_> {
+    End { ending, peer: LINKED, is_late: false, observed: &[] }
+}
+
+fn verdict(end: End<'_>) -> Verdict {
+    judge(Facts::End(end), Context::Test, Policy::default())
 }
 
 #[test]
 fn a_request_explains_only_the_end_that_it_causes() {
     let lost = || Reason::HostLost("one".to_owned());
+    let leaving = |exit| requested(Requests { may_end: true, ..Requests::default() }, exit);
     let rows = [
         (unasked(Reason::Exited(0)), Cause::Finished),
+        (announced(unasked(Reason::Exited(0))), Cause::Finished),
         (unasked(Reason::Exited(3)), Cause::Crash),
         (unasked(KILLED), Cause::Crash),
         (unasked(Reason::ConnectionClosed), Cause::Crash),
         (killed(KILLED), Cause::Requested),
+        (announced(killed(KILLED)), Cause::Crash),
         (killed(ABORTED), Cause::Crash),
         (killed(Reason::Exited(3)), Cause::Crash),
         (signalled(Signal::Term, TERMINATED), Cause::Requested),
@@ -42,10 +61,16 @@ fn a_request_explains_only_the_end_that_it_causes() {
         (signalled(Signal::Term, Reason::Exited(1)), Cause::Crash),
         (signalled(Signal::Hup, TERMINATED), Cause::Crash),
         (signalled(Signal::Hup, Reason::Exited(0)), Cause::Finished),
-        (stopped(false, false, Reason::Exited(3)), Cause::Requested),
-        (stopped(false, false, KILLED), Cause::Requested),
+        (leaving(Reason::Exited(3)), Cause::Requested),
+        (leaving(SEGFAULT), Cause::Crash),
+        (leaving(ABORTED), Cause::Crash),
+        (stopped(false, false, Reason::Exited(130)), Cause::Requested),
+        (stopped(false, false, Reason::Exited(3)), Cause::UnusualStop),
+        (stopped(false, false, KILLED), Cause::UnusualStop),
+        (announced(stopped(false, false, Reason::Exited(1))), Cause::Crash),
         (stopped(false, false, SEGFAULT), Cause::FailedStop),
-        (stopped(false, true, SEGFAULT), Cause::Requested),
+        (stopped(false, false, ABORTED), Cause::FailedStop),
+        (stopped(false, true, SEGFAULT), Cause::UnusualStop),
         (stopped(false, false, lost()), Cause::Crash),
         (stopped(true, false, TERMINATED), Cause::Requested),
         (stopped(true, true, Reason::Exited(101)), Cause::FailedStop),
@@ -57,45 +82,99 @@ fn a_request_explains_only_the_end_that_it_causes() {
 }
 
 #[test]
-fn the_state_shows_a_stop_unless_a_kill_overtook_it() {
+fn the_state_shows_a_stop_unless_a_kill_or_a_crash_overtook_it() {
     let mut ending = stopped(true, false, KILLED);
     assert_eq!(ending.reason(), &Reason::Stopped);
+    assert_eq!(announced(ending.clone()).reason(), &KILLED);
     ending.requests.kill = true;
     assert_eq!((ending.reason(), ending.cause()), (&KILLED, Cause::Requested));
 }
 
 #[test]
 fn observations_and_policies() {
-    use Verdict::{Excused, Expected, Fails, Ignored, Reported};
+    use Observation::{Attempt, Error, ExitStatus, Output, State};
+    use Verdict::{Asked, Warns};
     let (crash, failed_stop) = (unasked(ABORTED), stopped(true, false, Reason::Exited(3)));
+    let (exit, finished) = (unasked(Reason::Exited(3)), unasked(Reason::Exited(0)));
+    let (unread, warns) =
+        ([FAILS, Warns(Concern::Tolerated), Asked], |concern| [Warns(concern), Warns(concern), Asked]);
     // Each row ends with the expected verdicts for the policies `Fail`, `Report` and `Ignore`.
-    let rows: [(_, &[_], _); 9] = [
-        (&crash, &[], [Fails, Reported, Ignored]),
-        (&crash, &[Observation::Output], [Fails, Reported, Ignored]),
-        (&crash, &[Observation::Error], [Excused, Excused, Ignored]),
-        (&crash, &[Observation::Error, Observation::Reason], [Expected; 3]),
-        (&crash, &[Observation::ExitStatus], [Expected; 3]),
-        (&failed_stop, &[], [Fails, Reported, Ignored]),
-        (&failed_stop, &[Observation::Error], [Fails, Reported, Ignored]),
-        (&failed_stop, &[Observation::Reason], [Fails, Reported, Ignored]),
-        (&failed_stop, &[Observation::ExitStatus], [Expected; 3]),
+    let rows: [(_, &[_], _); 16] = [
+        (&crash, &[], unread),
+        (&crash, &[Output, Attempt], unread),
+        (&crash, &[Error], warns(Concern::SeenOnlyAsError)),
+        (&crash, &[Error, Observation::Reason], [Asked; 3]),
+        (&crash, &[ExitStatus, Attempt], [Asked; 3]),
+        (&crash, &[Attempt, Observation::Reason], warns(Concern::NotAsRequested)),
+        (&crash, &[State], [Asked; 3]),
+        (&crash, &[State, Attempt], warns(Concern::NotAsRequested)),
+        (&exit, &[State, Attempt], [Asked; 3]),
+        (&finished, &[], warns(Concern::UnreadExit)),
+        (&finished, &[Attempt, Observation::Reason], [Asked; 3]),
+        (&failed_stop, &[], unread),
+        (&failed_stop, &[Error], unread),
+        (&failed_stop, &[Observation::Reason], unread),
+        (&failed_stop, &[State], unread),
+        (&failed_stop, &[Attempt, ExitStatus], [Asked; 3]),
     ];
     for (ending, observed, verdicts) in rows {
-        let with = |policy| judge(Facts { observed, policy, ..facts(ending) });
+        let facts = Facts::End(End { observed, ..end(ending) });
+        let with = |crashes| judge(facts, Context::Test, Policy { crashes, ..Policy::default() });
         assert_eq!([Crashes::Fail, Crashes::Report, Crashes::Ignore].map(with), verdicts, "{ending:?} {observed:?}");
     }
 }
 
 #[test]
-fn reading_a_tool_accepts_its_exit_status_but_no_signal() {
-    let tool = |exit, observed| judge(Facts { is_tool: true, observed, ..facts(&unasked(exit)) });
-    assert_eq!(tool(Reason::Exited(2), &[Observation::Output]), Verdict::NoCrash);
-    assert_eq!(tool(Reason::Exited(2), &[]), Verdict::Fails);
-    assert_eq!(tool(ABORTED, &[Observation::Output]), Verdict::Fails);
+fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
+    let tool = |ending, observed| verdict(End { peer: Traits { is_tool: true, ..LINKED }, observed, ..end(&ending) });
+    assert_eq!(tool(unasked(Reason::Exited(0)), &[]), Verdict::Asked);
+    assert_eq!(tool(unasked(Reason::Exited(2)), &[Observation::Output]), Verdict::Warns(Concern::UnreadExit));
+    assert_eq!(tool(unasked(Reason::Exited(2)), &[]), FAILS);
+    assert_eq!(tool(unasked(ABORTED), &[Observation::Output]), FAILS);
+    assert_eq!(tool(announced(unasked(Reason::Exited(101))), &[Observation::Output]), FAILS);
 }
 
 #[test]
-fn after_the_end_of_the_scope_only_a_trap_is_a_crash() {
-    let late = |exit| judge(Facts { is_late: true, ..facts(&unasked(exit)) });
-    assert_eq!([Reason::Exited(1), ABORTED, SEGFAULT].map(late), [Verdict::NoCrash, Verdict::NoCrash, Verdict::Fails]);
+fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
+    let late = |ending| verdict(End { is_late: true, ..end(&ending) });
+    assert_eq!([Reason::Exited(1), ABORTED].map(unasked).map(late), [Verdict::Warns(Concern::InFinalStop); 2]);
+    assert_eq!([unasked(SEGFAULT), announced(unasked(Reason::Exited(1)))].map(late), [FAILS; 2]);
+}
+
+#[test]
+fn the_bond_decides_what_an_unread_crash_means() {
+    let with = |bond, exit| verdict(End { peer: Traits { bond, ..LINKED }, ..end(&unasked(exit)) });
+    let warnings = [Bond::Starting, Bond::Unlinked, Bond::Loose].map(|bond| with(bond, SEGFAULT));
+    assert_eq!(warnings, [Concern::InFirstBoot, Concern::Unlinked, Concern::Tolerated].map(Verdict::Warns));
+    assert_eq!(with(Bond::Starting, Reason::Exited(2)), Verdict::Asked);
+    assert_eq!(with(Bond::Fatal, Reason::Exited(0)), FAILS);
+}
+
+#[test]
+fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
+    let read = |context, exit| {
+        let ending = unasked(exit);
+        judge(Facts::End(End { observed: &[Observation::Reason], ..end(&ending) }), context, Policy::default())
+    };
+    assert_eq!([Reason::Exited(3), ABORTED].map(|exit| read(Context::Nemesis, exit)), [FAILS; 2]);
+    assert_eq!([Reason::Exited(3), ABORTED].map(|exit| read(Context::Recovery, exit)), [Verdict::Asked, FAILS]);
+}
+
+#[test]
+fn strict_mode_fails_each_warning_that_is_not_allowed() {
+    let strict = Policy { is_strict: true, ..Policy::default() }.allowing(&[Warning::Crash, Warning::Panic]);
+    let with = |facts| judge(facts, Context::Test, strict);
+    assert_eq!(with(Facts::Other(Warning::Child)), Verdict::Fails(Some(Concern::Other(Warning::Child))));
+    assert_eq!(with(Facts::Other(Warning::Panic)), Verdict::Asked);
+    assert_eq!(with(Facts::End(end(&unasked(ABORTED)))), FAILS, "only a warning can be allowed");
+}
+
+#[test]
+fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
+    let fatal = |kind| {
+        let printed = Printed { kind, is_received: false, is_fatal: true, is_rust_panic: false, crashes: None };
+        judge(Facts::Printed(printed), Context::Test, Policy::default())
+    };
+    assert_eq!(fatal(Warning::Panic), Verdict::Asked);
+    assert_eq!(fatal(Warning::Sanitizer), Verdict::Warns(Concern::Other(Warning::Sanitizer)));
 }

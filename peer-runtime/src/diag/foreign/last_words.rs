@@ -5,27 +5,12 @@ use std::fmt;
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::truncate;
-use peer_node::diag::panic::ABORTING;
 
-use super::printed_panic::printed_location;
+use super::crashes::Report;
 
 /// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const LONGEST: usize = 300;
-
-/// The messages that the standard libraries of Rust, C and C++ print before they abort a process.
-const ABORTS: [&str; 6] = [
-    "has overflowed its stack",
-    "memory allocation of ",
-    "fatal runtime error: ",
-    "ssertion ",
-    "terminate called ",
-    "*** stack smashing detected ***",
-];
 const ABORTED: Reason = Reason::Killed(6);
-/// The source file that the standard library's own follow-up panics report as their location.
-const PANICKING: &str = "core/src/panicking.rs";
-/// The exit status of a program whose main panicked.
-const PANICKED: Reason = Reason::Exited(101);
 
 /// The part of a process's output that explains its exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,35 +24,28 @@ pub(crate) enum LastWords {
 }
 
 impl LastWords {
-    /// Finds the explanation in `lines`, the trimmed output lines of a process that went down for `reason`.
-    pub(crate) fn find(lines: &[&str], reason: &Reason) -> Option<Self> {
-        if !matches!(reason, Reason::Exited(1..) | &ABORTED) {
-            return None;
+    pub(crate) fn of_report(Report { location, message, .. }: Report) -> Self {
+        match location.as_deref().and_then(Location::parse) {
+            Some(location) => Self::Panic { location, message },
+            None => Self::Line(message),
         }
-        let last = |matches: &dyn Fn(&str) -> bool| lines.iter().rposition(|line| matches(line));
-        if *reason == ABORTED
-            && let Some(at) = ABORTS.iter().find_map(|abort| last(&|line| line.contains(abort)))
-        {
-            return Some(Self::Line(lines[at].to_owned()));
-        }
-        if matches!(reason, &ABORTED | &PANICKED)
-            // Skip the standard library's own follow-up panic, which says only that the original panic cannot unwind.
-            && let Some(at) = last(&|line| printed_location(line).is_some_and(|place| !place.contains(PANICKING)))
-        {
-            let location = Location::parse(printed_location(lines[at])?)?;
-            let message = truncate::start(lines.get(at + 1).unwrap_or(&""), LONGEST).to_owned();
-            return Some(Self::Panic { location, message });
-        }
-        let mut words = last(&|line| !line.is_empty())?;
-        if lines[words].contains("--help") {
+    }
+
+    /// Finds the explanation in the `output` of a process that went down for `reason`, and printed no report of it.
+    pub(crate) fn find(output: &str, reason: &Reason) -> Option<Self> {
+        let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let line = match (reason, &lines[..]) {
+            // Each C library has its own wording for a failed assertion.
+            (&ABORTED, _) => lines.iter().rfind(|line| line.contains("ssertion "))?,
             // After an invalid option, many programs print a hint about `--help` last. The actual error comes before
             // it.
-            let is_error = |line: &&str| line.starts_with("error");
-            let is_text = |line: &&str| !line.is_empty();
-            let before = &lines[..words];
-            words = before.iter().rposition(is_error).or_else(|| before.iter().rposition(is_text)).unwrap_or(words);
-        }
-        matches!(reason, Reason::Exited(_)).then(|| Self::Line(truncate::start(lines[words], LONGEST).to_owned()))
+            (Reason::Exited(1..), [before @ .., previous, last]) if last.contains("--help") => {
+                before.iter().chain([previous]).rfind(|line| line.starts_with("error")).unwrap_or(previous)
+            }
+            (Reason::Exited(1..), [.., last]) => last,
+            _ => return None,
+        };
+        Some(Self::Line(truncate::start(line, LONGEST).to_owned()))
     }
 }
 
@@ -81,14 +59,23 @@ impl fmt::Display for LastWords {
     }
 }
 
-/// Whether the last panic in `output` will abort the process, but has not done so yet. Printing its backtrace can delay
-/// the abort by up to a second.
-pub(crate) fn is_about_to_abort(output: &str) -> bool {
-    let rest = output.rsplit_once("panicked at ").and_then(|(_, panic)| Some(panic.split_once('\n')?.1));
-    rest.is_some_and(|rest| ABORTING.iter().any(|it| rest.starts_with(it)) && !rest.contains("aborting."))
-}
+#[cfg(test)]
+mod tests {
+    use super::*;
 
-/// Whether a line begins a panic, or a fatal error of Rust's runtime.
-pub(crate) fn begins_crash(line: &str) -> bool {
-    line.contains("panicked at") || line.contains("fatal runtime error")
+    #[test]
+    fn the_last_output_explains_an_exit() {
+        let explanation = |text: &str, reason| LastWords::find(text, &reason).map(|words| words.to_string());
+        let option =
+            "up\nerror: unexpected argument '--prot' found\n\nUsage: kv\n\nFor more information, try '--help'.\n";
+        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "error: unexpected argument '--prot' found");
+        let option = "ls: invalid option -- 'z'\nTry 'ls --help' for more information.\n";
+        assert_eq!(explanation(option, Reason::Exited(2)).unwrap(), "ls: invalid option -- 'z'");
+        let assertion = "up\nAssertion failed: term >= own (raft.c: vote: 7)\n";
+        assert_eq!(explanation(assertion, ABORTED).unwrap(), "Assertion failed: term >= own (raft.c: vote: 7)");
+        let full = "starting\n[peer] no space left on device\n\n";
+        assert_eq!(explanation(full, Reason::Exited(3)).unwrap(), "[peer] no space left on device");
+        let unexplained = [Reason::Exited(0), Reason::Killed(9), Reason::Killed(11), ABORTED];
+        assert!(unexplained.into_iter().all(|reason| explanation(full, reason).is_none()));
+    }
 }

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use peer_base::util::truncate;
 
 use self::formats::{Level, LogEntry};
-use super::logged_panic::logged;
+use super::crashes::is_rust_panic;
 
 /// The maximum number of bytes that are examined in each line.
 const READ: usize = 4 << 10;
@@ -31,7 +31,7 @@ pub(crate) fn is_error(line: &str) -> bool {
 pub(crate) fn error_message(line: &str) -> Option<String> {
     let line = plain(line);
     let entry = Some(LogEntry::of(&line)).filter(reports_error)?;
-    let has_own_message = !entry.message.starts_with(wording::TRACEBACK) && logged(&line, &[]).is_none();
+    let has_own_message = !entry.message.starts_with(wording::TRACEBACK) && !is_rust_panic(&line);
     has_own_message.then(|| match (entry.message.trim(), entry.error) {
         ("", None) => line.trim().to_owned(),
         (message, None) | ("", Some(message)) => message.to_owned(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 use peer_node::protocol::registry::SourceLocation;
 
 use super::moment::Moment;
+use crate::api::warning::{Policy, Warning};
 
 /// Every `#[peer_group]` of this executable, and the arguments of `peer::main!`, if it has any.
 #[linkme::distributed_slice]
@@ -59,6 +60,10 @@ pub struct Group {
     pub weight: Option<u32>,
     /// Whether the group's hooks and tests share a network.
     pub network: bool,
+    /// Whether warnings fail the group and its tests.
+    pub strict: bool,
+    /// The kinds of warnings that the group and its tests expect.
+    pub allow: &'static [Warning],
 }
 
 impl Group {
@@ -73,7 +78,13 @@ impl Group {
         timetrap: None,
         weight: None,
         network: false,
+        strict: false,
+        allow: &[],
     };
+
+    pub(crate) fn policy(&self) -> Policy {
+        Policy { is_strict: self.strict, ..Policy::default() }.allowing(self.allow)
+    }
 
     /// Returns the group that represents the whole test target.
     pub(crate) fn suite() -> &'static Self {

@@ -13,6 +13,7 @@ use super::inputs::{Inputs, Requirement};
 use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
 use crate::api::options::{Connection, Crashes, StartOptions};
+use crate::api::warning::{Policy, Warning};
 use crate::origin::Peer;
 
 /// Every `#[peer_test]` of this executable.
@@ -94,6 +95,10 @@ pub struct Test {
     pub leaks: Leaks,
     /// What happens if a linked peer crashes unnoticed.
     pub crashes: Crashes,
+    /// Whether warnings fail the test.
+    pub strict: bool,
+    /// The kinds of warnings that the test expects.
+    pub allow: &'static [Warning],
     /// What each parameter of the test requires.
     pub requires: &'static [Requirement],
     /// The names of the test's parameters. The name is empty for a parameter that is a pattern.
@@ -140,6 +145,8 @@ impl Test {
         worker_threads: None,
         leaks: Leaks::Report,
         crashes: Crashes::Fail,
+        strict: false,
+        allow: &[],
         requires: &[],
         parameters: &[],
         repeat: Repeat::ONCE,
@@ -152,6 +159,11 @@ impl Test {
         network: false,
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };
+
+    pub(crate) fn policy(&self) -> Policy {
+        let (crashes, is_strict, forbids_leaks) = (self.crashes, self.strict, self.leaks == Leaks::Fail);
+        Policy { crashes, is_strict, forbids_leaks, allowed: 0 }.allowing(self.allow)
+    }
 
     /// The test's path within the crate, as libtest lists it.
     pub(crate) fn path(&self) -> String {

@@ -112,6 +112,7 @@ impl Ranks {
                 }
                 Err(mut error) => {
                     if let RankError::Panicked { panic, .. } = &mut error {
+                        self.nodes[rank].current().panic_received(panic.location());
                         attach(&self.nodes[rank].current(), panic);
                     }
                     RankCause::Reported(error)

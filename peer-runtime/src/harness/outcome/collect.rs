@@ -9,13 +9,14 @@ use peer_node::diag::error::Error;
 
 use super::evidence::{Call, Evidence, Exit, Panic, Relation, Returned, Role, Symptom};
 use super::node_facts::NodeFacts;
+use super::node_panics::NodePanic;
 use super::peers::Peers;
 use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::foreign::client_errors::{self, mentions};
 use crate::diag::foreign::places;
 use crate::origin::Snapshot;
-use crate::scope::{Line, PrintedPanic, Scope, UnlinkedExit};
+use crate::scope::{Line, Scope, UnlinkedExit};
 
 /// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
 const AT_ONCE: Duration = Duration::from_millis(250);
@@ -112,10 +113,10 @@ impl Failure<'_> {
     fn panics(&self, text: &str, symptom: &Symptom, exits: &[Exit]) -> Vec<Panic> {
         // If the failure mentions a poisoned lock, include panics that the test received as errors: such a panic may
         // have poisoned the lock.
-        let printed = self.peers.panics.of_test(self.scope, self.output, client_errors::is_poisoned_lock(text));
+        let printed = self.peers.panics.of_test(self.scope, client_errors::is_poisoned_lock(text));
         let own = self.problem.location().unwrap_or_default();
-        let panic = |(at, panic): (usize, &PrintedPanic)| {
-            let (node, message) = (self.peers.id(&panic.node), panic.message.clone().unwrap_or_default());
+        let panic = |(at, panic): (usize, &NodePanic)| {
+            let (node, message) = (self.peers.id(&panic.node), panic.message.clone());
             // A line of output gets its timestamp when the origin reads it, which may be only after the node has
             // exited. A panic can thus appear to be later than the failure that it caused. So treat every panic on a
             // node that has exited as earlier than the failure.
@@ -170,12 +171,11 @@ impl Failure<'_> {
 }
 
 /// Whether this panic is only the standard library's notice that another panic cannot unwind.
-fn is_abort_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref().is_some_and(|message| peer_node::diag::panic::ABORTING.contains(&message))
-        || panic.location.contains("core/src/panicking.rs")
+fn is_abort_notice(panic: &NodePanic) -> bool {
+    peer_node::diag::panic::ABORTING.contains(&&*panic.message) || panic.location.contains("core/src/panicking.rs")
 }
 
 /// Whether this panic is only the standard library's notice that the preceding panic happened during unwinding.
-fn is_cleanup_notice(panic: &PrintedPanic) -> bool {
-    panic.message.as_deref() == Some(peer_node::diag::panic::IN_CLEANUP)
+fn is_cleanup_notice(panic: &NodePanic) -> bool {
+    panic.message == peer_node::diag::panic::IN_CLEANUP
 }

@@ -1,37 +1,43 @@
-//! Collects the panics in the nodes of a failed test. There are three sources: the panic messages in the nodes' output,
-//! their log lines, and the lists that the nodes return on request.
+//! Collects the panics in the nodes of a failed test. There are two sources: the panics that the nodes have printed or
+//! logged, and the lists that the nodes return on request.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::diag::backtrace::users_location;
 use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::StackFrame;
-use peer_base::util::sanitize;
 use peer_base::util::timeouts::Deadline;
-use peer_base::util::truncate;
 use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
 
-use crate::diag::foreign::logged_panic;
-use crate::diag::foreign::printed_panic;
+use crate::diag::foreign::crashes::{Report, printed_panic};
 use crate::origin::Snapshot;
-use crate::scope::{Line, PrintedPanic, Scope};
+use crate::scope::{Line, Scope};
 use crate::util::cargo;
 
 /// How long the nodes of a failed test may take to list their panics.
 const PANIC_LIST: Duration = Duration::from_millis(500);
 
-/// The maximum number of panics that are read from log lines.
-const LOGGED: usize = 256;
-/// The maximum length of a panic message, in bytes.
-const MESSAGE: usize = 300;
+/// A panic in a Rust peer.
+#[derive(Clone, Debug)]
+pub(super) struct NodePanic {
+    pub(super) at: Instant,
+    pub(super) node: String,
+    /// `file:line:column`.
+    pub(super) location: String,
+    /// The first line of the message.
+    pub(super) message: String,
+    /// Whether a caller received it as an error.
+    is_received: bool,
+}
 
 /// The information that the nodes returned when they were asked about their panics.
 #[derive(Clone, Default)]
 pub(crate) struct NodePanics {
     /// Panics that were not printed in the usual form, because the server installed its own panic hook.
-    unprinted: Vec<PrintedPanic>,
+    unprinted: Vec<NodePanic>,
     /// The node name and source location of each panic that the node's program caught.
     caught: BTreeSet<(String, String)>,
     /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
@@ -42,8 +48,7 @@ pub(crate) struct NodePanics {
 impl NodePanics {
     /// Asks the nodes that are still running for their panics.
     pub(super) fn ask<'a>(scope: &Scope, peers: impl Iterator<Item = &'a Snapshot>, deadline: Deadline) -> Self {
-        let (mut all, printed): (_, Vec<_>) =
-            (Self::default(), scope.and_outer().flat_map(Scope::printed_panics).collect());
+        let (mut all, printed) = (Self::default(), printed(scope));
         for peer in peers {
             let (node, asked) = (peer.name(), SystemTime::now());
             let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
@@ -54,15 +59,16 @@ impl NodePanics {
                 if let Some(at) = Instant::now().checked_sub(age)
                     && !printed.iter().any(|it| it.node == node && it.location == location)
                 {
-                    all.unprinted.push(PrintedPanic {
+                    all.unprinted.push(NodePanic {
                         at,
                         node: node.into(),
                         location: location.into(),
-                        message: Some(message.into()),
+                        message: message.into(),
+                        is_received: scope.and_outer().any(|it| it.incidents().has_received(node, location)),
                     });
                 }
             }
-            let unknown = all.of_test(scope, &[], false).into_iter().filter(|panic| panic.node == node);
+            let unknown = all.of_test(scope, false).into_iter().filter(|panic| panic.node == node);
             for location in unknown.map(|panic| panic.location).collect::<BTreeSet<_>>() {
                 if peer.has_caught(&location, deadline) {
                     all.caught.insert((node.into(), location));
@@ -80,25 +86,24 @@ impl NodePanics {
 
     /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error
     /// are included only if `with_received` is true.
-    pub(super) fn of_test(&self, scope: &Scope, output: &[Line], with_received: bool) -> Vec<PrintedPanic> {
-        let mut all: Vec<_> = scope.and_outer().flat_map(Scope::printed_panics).collect();
+    pub(super) fn of_test(&self, scope: &Scope, with_received: bool) -> Vec<NodePanic> {
+        let mut all = printed(scope);
         // Avoid duplicates. A node may have listed a panic before the origin read that panic in the node's output. The
         // panic is then in both `self.unprinted` and `all`.
-        let is_new = |all: &[PrintedPanic], it: &PrintedPanic| {
-            let is_same = |known: &PrintedPanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
+        let is_new = |all: &[NodePanic], it: &NodePanic| {
+            let is_same = |known: &NodePanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
             !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
         };
         all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
-        all.extend(logged(scope.since(), output).filter(|it| is_new(&all, it)).collect::<Vec<_>>());
-        scope.and_outer().filter(|_| !with_received).for_each(|scope| scope.incidents().retain_unknown(&mut all));
+        all.retain(|it| with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at));
         all.retain(|it| it.at >= scope.since() && !self.caught.contains(&(it.node.clone(), it.location.clone())));
         all.sort_by_key(|panic| panic.at);
         all
     }
 
     /// Finds the line in the user's code that called the library in which `panic` happened.
-    pub(super) fn caller(&self, panic: &PrintedPanic, output: &[Line], stacks: &Stacks) -> Caller {
-        let PrintedPanic { node, location, .. } = panic;
+    pub(super) fn caller(&self, panic: &NodePanic, output: &[Line], stacks: &Stacks) -> Caller {
+        let NodePanic { node, location, .. } = panic;
         if !is_in_library(location) {
             return Caller::default();
         }
@@ -127,21 +132,13 @@ fn is_in_library(location: &str) -> bool {
     location.contains(".rs:") && !StackFrame::at(String::new(), location, "").is_of_user()
 }
 
-/// Returns the most recent panics that appear in log lines. `since` is the start time of the scope that `output`
-/// belongs to.
-fn logged(since: Instant, output: &[Line]) -> impl Iterator<Item = PrintedPanic> {
-    let lines =
-        output.iter().enumerate().rev().filter(|(_, line)| !line.node.is_empty() && line.text.contains("panic"));
-    let panics = lines.filter_map(move |(at, Line { at: time, node, text, .. })| {
-        let next = output[at + 1..].iter().filter(|line| line.node == *node).take(2);
-        let (text, next): (_, Vec<_>) = (sanitize::text(text), next.map(|line| sanitize::text(&line.text)).collect());
-        let (location, message) = logged_panic::logged(&text, &next.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
-        Some(PrintedPanic {
-            at: since + *time,
-            node: node.clone(),
-            location,
-            message: Some(truncate::start(message, MESSAGE).into()),
-        })
-    });
-    panics.take(LOGGED)
+/// Returns the panics that the peers of `scope` and of its groups have printed.
+fn printed(scope: &Scope) -> Vec<NodePanic> {
+    let all = scope.and_outer().flat_map(|scope| scope.incidents().printed());
+    all.filter_map(|printed| {
+        let (Report { location, message, .. }, at) = (printed.report()?, printed.at);
+        let is_received = printed.is_received.load(Ordering::Acquire);
+        Some(NodePanic { at, node: printed.node.to_string(), location: location?, message, is_received })
+    })
+    .collect()
 }

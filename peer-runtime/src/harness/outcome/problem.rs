@@ -9,6 +9,7 @@ use peer_node::diag::error::Error;
 
 use super::rank_failure::RankFailure;
 use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::warning::Warning;
 use crate::diag::foreign::client_errors::mentions_timeout;
 use crate::diag::leak::Leak;
 use crate::harness::declare::BodyError;
@@ -35,6 +36,8 @@ pub(crate) enum Problem {
     Leaked(Vec<Leak>),
     /// The test passed, but linked peers crashed and the test did not notice.
     UnnoticedCrash(Vec<Arc<UnexpectedExit>>),
+    /// The test passed, but strict mode forbids these warnings.
+    Warned { lines: Vec<String>, kinds: Vec<Warning> },
     /// The body called `peer::skip` with this reason.
     Skipped(String),
     /// A hook before the test did not pass.
@@ -213,6 +216,7 @@ impl fmt::Display for Problem {
                 }
                 Ok(())
             }
+            Self::Warned { lines, kinds } => write!(f, "{}\n  help: {}", lines.join("\n"), Warning::hint(kinds)),
             Self::Skipped(why) => f.write_str(why),
             Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
             Self::Init { hook, problem } | Self::End { hook, problem, .. } => write!(f, "{hook} failed: {problem}"),

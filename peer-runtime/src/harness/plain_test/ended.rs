@@ -29,8 +29,12 @@ pub(super) struct Ended {
     /// The outcome of the test. Its `problem` is set if the test seems to have failed after the last entry of
     /// `reports`.
     pub(super) outcome: AttemptOutcome,
-    /// The crash that fails the run.
+    /// The crash that fails the run, or the warnings that do so in strict mode.
     pub(super) crash: Option<Problem>,
+    /// The lines to print if the test has passed.
+    pub(super) warnings: Vec<String>,
+    /// The lines to print if the test has failed.
+    pub(super) remarks: Vec<String>,
 }
 
 struct Waiting {
@@ -44,6 +48,10 @@ static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
 pub(super) fn add(mut test: Ended) {
     let scope = test.scope.clone();
+    if !test.seems_failed() {
+        test.remarks.clear();
+        print_warnings(&scope, std::mem::take(&mut test.warnings));
+    }
     let may_get_report = test.is_alone || test.outcome.problem.is_some() || test.crash.is_some();
     // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
     // of its peers contain the peers' directories on the other hosts.
@@ -63,6 +71,10 @@ pub(super) fn add(mut test: Ended) {
         report::print_cleared(scope.name(), scope.clear(true));
     }
     scope.forget_peers();
+}
+
+fn print_warnings(scope: &Scope, lines: Vec<String>) {
+    lines.into_iter().for_each(|line| report::print_note(scope.name(), &Note::Caveat(line)));
 }
 
 /// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns whether the
@@ -120,9 +132,11 @@ impl Ended {
 
     /// Decides the result of the test, and reports it or cleans up. Returns the test's name and directory if its
     /// verdict is unknown.
-    fn conclude(self, run: Run) -> Option<(String, PathBuf)> {
+    fn conclude(mut self, run: Run) -> Option<(String, PathBuf)> {
         let (seems_failed, scope) = (self.seems_failed(), self.scope.clone());
         let conclusion = judge(Facts { seems_failed, has_crash: self.crash.is_some(), is_alone: self.is_alone, run });
+        let lines = if conclusion == Conclusion::Failed { &mut self.remarks } else { &mut self.warnings };
+        print_warnings(&scope, std::mem::take(lines));
         match conclusion {
             Conclusion::Passed | Conclusion::Unknown => self.reports.iter().for_each(PlainReport::withdraw),
             Conclusion::Failed | Conclusion::Crashed => self.report(conclusion),
@@ -147,6 +161,7 @@ impl Ended {
             Some(crash) if conclusion == Conclusion::Crashed => {
                 outcome = evidence::with_problem(&scope, outcome, crash)
             }
+            Some(Problem::Warned { .. }) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
             Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),

@@ -4,6 +4,7 @@
 use peer_base::util::io_thread;
 
 use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
+use crate::harness::run::nemesis;
 use crate::scope::{self, Scope};
 
 /// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also captures the peers'
@@ -37,6 +38,7 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
     }
     outcome.add_shared_output(scope);
     outcome.comments.splice(0..0, scope.comments());
+    nemesis::add_evidence(&mut outcome, scope);
     outcome
 }
 

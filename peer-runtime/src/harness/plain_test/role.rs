@@ -21,8 +21,6 @@ pub(super) struct Facts {
     /// Whether the function through which libtest calls tests is on the thread's stack.
     pub(super) is_called_by_libtest: bool,
     pub(super) has_peer_tests: bool,
-    /// Whether the executable has a file name that cargo gives to test targets.
-    pub(super) is_test_target: bool,
 }
 
 /// The role of a thread under libtest.
@@ -34,18 +32,15 @@ pub(super) enum Role {
     PresumedTest,
     /// The thread runs no test, but belongs to a process that runs libtest.
     Helper,
-    /// The thread is not known to run a test, but belongs to a process that runs tests with an unknown harness.
-    PresumedHelper,
     Unknown,
 }
 
 /// The first matching rule wins.
 pub(super) fn decide(facts: Facts) -> Role {
-    let Facts { libtest, is_named_like_test, is_called_by_libtest, has_peer_tests, is_test_target } = facts;
+    let Facts { libtest, is_named_like_test, is_called_by_libtest, has_peer_tests } = facts;
     match libtest {
         _ if is_named_like_test && is_called_by_libtest => Role::Test,
         Libtest::NoSymbols if is_named_like_test && has_peer_tests => Role::Test,
-        Libtest::NoSymbols if has_peer_tests || is_test_target => Role::PresumedHelper,
         Libtest::Unrecognised if is_named_like_test => Role::PresumedTest,
         Libtest::Known | Libtest::Unrecognised => Role::Helper,
         Libtest::Absent | Libtest::NoSymbols => Role::Unknown,
@@ -57,13 +52,7 @@ mod tests {
     use super::*;
 
     fn named(libtest: Libtest) -> Facts {
-        Facts {
-            libtest,
-            is_named_like_test: true,
-            is_called_by_libtest: false,
-            has_peer_tests: true,
-            is_test_target: false,
-        }
+        Facts { libtest, is_named_like_test: true, is_called_by_libtest: false, has_peer_tests: true }
     }
 
     #[test]
@@ -78,13 +67,7 @@ mod tests {
         let stripped = named(Libtest::NoSymbols);
         assert_eq!(decide(stripped), Role::Test);
         assert_eq!(decide(Facts { has_peer_tests: false, ..stripped }), Role::Unknown);
-        assert_eq!(decide(Facts { is_named_like_test: false, ..stripped }), Role::PresumedHelper);
-    }
-
-    #[test]
-    fn a_stripped_target_with_only_plain_tests_is_watched_as_a_whole() {
-        let stripped = Facts { has_peer_tests: false, is_test_target: true, ..named(Libtest::NoSymbols) };
-        assert_eq!(decide(stripped), Role::PresumedHelper);
+        assert_eq!(decide(Facts { is_named_like_test: false, ..stripped }), Role::Unknown);
     }
 
     #[test]

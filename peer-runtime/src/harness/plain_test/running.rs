@@ -8,14 +8,11 @@ use peer_inspect::Watch;
 
 use super::ended::{self, Ended};
 use super::{evidence, thread};
-use crate::api::options::Crashes;
-use crate::api::verdict::Verdict;
 use crate::harness::ending;
 use crate::harness::event::Note;
-use crate::harness::outcome::{Peers, Problem};
+use crate::harness::outcome::{self, Consequences, Peers, Problem};
 use crate::harness::report::{self, Libtest, PlainReport};
-use crate::harness::run::caveats;
-use crate::scope::Scope;
+use crate::scope::{Occasion, Scope};
 
 /// The maximum number of panics per test that are reported immediately. A test that catches its panics may panic any
 /// number of times.
@@ -132,21 +129,13 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
              share this server, start it with `peer::start`"
         )));
     }
-    for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {
-        scope.caveats().raise(doubt);
-    }
-    io_thread::handle().block_on(scope.end("the test ended"));
-    let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed);
-    let exits = scope.incidents().judged(Verdict::Fails, Crashes::Fail);
-    let crash = crash.or_else(|| (!exits.is_empty()).then(|| Problem::UnnoticedCrash(exits)));
+    let incidents = scope.conclude(Occasion::without_deadline("the test ended")).incidents;
+    // Only the end of the process shows whether a test that panicked has passed.
+    let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
+    let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
     if outcome.problem.is_some() {
         outcome = evidence::diagnosed(&scope, outcome);
     }
-    scope.incidents().take(Verdict::Fails, Crashes::Fail);
-    if outcome.problem.is_none() && reports.is_empty() {
-        let lines = caveats::of_crashes(&scope, Crashes::Fail).into_iter().chain(scope.caveats().take_lines());
-        lines.chain(caveats::of_panics(&scope, &outcome.peers)).map(Note::Caveat).for_each(note);
-        scope.leaks().into_iter().map(Note::Leaked).for_each(note);
-    }
-    Ended { is_alone: thread::is_alone(scope.name()), scope, reports, outcome, crash }
+    let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;
+    Ended { is_alone: thread::is_alone(scope.name()), scope, reports, outcome, crash, warnings, remarks }
 }

@@ -10,7 +10,6 @@ use peer_base::diag::libraries::libtest;
 use super::role::{Facts, Libtest, Role, decide};
 use crate::harness::declare::is_test_executable;
 use crate::os::functions::{Functions, callers, has_symbols};
-use crate::util::cargo::test_target;
 
 /// The copies of the function through which libtest calls tests.
 static CALLER: LazyLock<Functions> = LazyLock::new(|| Functions::named(libtest::CALLER));
@@ -34,7 +33,6 @@ pub(super) fn role() -> Role {
             is_named_like_test: name.is_some(),
             is_called_by_libtest: name.is_some() && is_caller(&CALLER),
             has_peer_tests: is_test_executable(),
-            is_test_target: test_target::has_name_of_test(),
         }),
     }
 }

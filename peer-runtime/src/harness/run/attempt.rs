@@ -8,16 +8,14 @@ use peer_base::util::timeouts;
 
 use super::booting::Booting;
 use super::cancel::Cancel;
-use super::caveats;
 use super::group_scope::{drop_job, hook_job};
 use super::worker::{Job, Purpose, Worker};
-use crate::api::options::Crashes;
-use crate::api::verdict::Verdict;
-use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Leaks, ShouldPanic, Test, TestStatus, Value};
+use crate::api::warning::Policy;
+use crate::harness::declare::{Body, Fixtures, Hook, Inputs, ShouldPanic, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
-use crate::harness::outcome::{AttemptOutcome, Blocked, Problem, passes};
-use crate::scope::{Scope, Show};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Problem, passes};
+use crate::scope::{Conclusion, Scope, Show};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +31,8 @@ pub(super) struct Surroundings {
     /// Whether the test must create its own network. This is the case if an enclosing group has the argument `network`,
     /// but no group scope has created that network. Only a group with an init hook or an end hook has a scope.
     pub(super) needs_network: bool,
+    /// What the groups have decided about warnings.
+    pub(super) policy: Policy,
 }
 
 /// The hooks that a group runs around each test.
@@ -68,6 +68,7 @@ pub(super) fn run(
     let mut worker = Worker::new(&test.path(), runtime, show, cancel, &around.outer, needs_network);
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
+    scope.incidents().add_policy(around.policy.and(test.policy()));
     on_start(&scope);
     let since = Instant::now();
     let (passing, mut passed) = (Passed::new(Mutex::new(Some(Vec::new()))), Vec::new());
@@ -77,7 +78,7 @@ pub(super) fn run(
     let mut problem = worker.run_then(around.limit, Purpose::OnlyWork, job, close_inits).err();
     let failed_at = problem.as_ref().filter(|_| !passes(test, problem.as_ref())).map(|problem| problem.at());
     // Take the recorded skip now, because the end hooks may also call `skip`.
-    let lost_skip = scope.panics().take_skip();
+    let lost_skip = scope.panics().take_skip().filter(|_| !problem.as_ref().is_some_and(Problem::is_skip));
     let took = since.elapsed();
     if let Some(Level { init: Some(init), .. }) = around.levels.get(passed.len()) {
         problem = problem.map(|problem| problem.in_init(init.path()));
@@ -89,15 +90,11 @@ pub(super) fn run(
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
-    judge_network(test, &mut teardown.outcome, &scope);
     let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
-    teardown.worker.end_scope(why);
+    let conclusion = teardown.worker.conclude(why);
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
-    judge_crashes(test, &mut outcome, &scope);
-    judge_leaks(test, &mut outcome, &scope, sink);
-    note_caveats(test, &mut outcome, &scope, sink);
-    note_panics(test, &mut outcome, &scope, sink);
+    apply(test, &mut outcome, conclusion, sink);
     scope.panics().remove(outcome.problem.as_ref().and_then(Problem::recorded_panic));
     let passes = passes(test, outcome.problem.as_ref());
     let has_report = !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip);
@@ -122,8 +119,7 @@ pub(super) fn run(
     outcome.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
     // test had continued.
-    let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned)
-        || matches!(outcome.problem, Some(Problem::End { after_skip: true, .. }));
+    let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned);
     outcome.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
     outcome.directory = match scope.clear(!has_report) {
         Ok(Some(directory)) if !has_report => {
@@ -243,10 +239,10 @@ impl Teardown<'_> {
         result.map(drop)
     }
 
-    /// Copies the files of the nodes if the test has failed, or if an unnoticed crash is about to fail it.
+    /// Copies the files of the nodes if the test has failed, or if an incident is about to fail it.
     fn keep_files_of_failure(&mut self) {
         let scope = self.worker.scope();
-        if !self.passes() || !scope.incidents().judged(Verdict::Fails, self.test.crashes).is_empty() {
+        if !self.passes() || scope.incidents().has_failure() {
             self.outcome.keep_files(scope);
         }
     }
@@ -274,7 +270,7 @@ impl Teardown<'_> {
         let Self { test, mut worker, mut outcome, abandoned, .. } = self;
         outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
         // A crash that happened just before the scope ended also fails the test.
-        if outcome.problem.is_none() || passes(test, outcome.problem.as_ref()) {
+        if outcome.problem.as_ref().is_none_or(Problem::is_skip) || passes(test, outcome.problem.as_ref()) {
             outcome.problem = worker.take_crash().map(Problem::Crashed).or(outcome.problem);
         }
         for (hook, mut worker) in abandoned {
@@ -284,77 +280,25 @@ impl Teardown<'_> {
     }
 }
 
-/// Fails the test if its network switch was lost. If the test passes, records the network's caveats.
-fn judge_network(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
-    match scope.network().report(false) {
-        Ok(_) if !passes(test, outcome.problem.as_ref()) => {}
-        Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(scope.caveats().raise(doubt))),
-        Err(error) => {
-            let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
-            outcome.comments.extend(consequence.map(|problem| problem.to_string()));
-        }
+/// Lets the incidents of the test's scope replace a pass or a skip, and reports the warnings.
+fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, sink: &EventSink) {
+    if let Some(error) = conclusion.lost_network {
+        let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
+        outcome.comments.extend(consequence.map(|problem| problem.to_string()));
     }
-}
-
-/// Fails a passing test if a linked peer crashed and the test did not notice. The test's `crashes` argument can turn
-/// this off.
-fn judge_crashes(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope) {
-    if test.crashes == Crashes::Ignore {
-        // `crashes = "ignore"` also applies to the groups' nodes, which the test shares with other tests.
-        for group in scope.outer() {
-            group.incidents().forget(|exit| exit.at >= scope.since() && exit.policy.is_none());
-        }
+    let ended = match &outcome.problem {
+        problem if passes(test, problem.as_ref()) => Ended::Passed,
+        Some(problem) if problem.is_skip() => Ended::Skipped,
+        _ => Ended::Failed,
+    };
+    let Consequences { problem, warnings } = Consequences::of(conclusion.incidents, ended);
+    if ended != Ended::Failed {
+        warnings.iter().for_each(|line| sink.note(&test.path(), Note::Caveat(line.clone())));
     }
-    let exits = scope.incidents().judged(Verdict::Fails, test.crashes);
-    if passes(test, outcome.problem.as_ref()) && !exits.is_empty() {
-        outcome.problem = Some(Problem::UnnoticedCrash(exits));
-    }
-}
-
-/// Reports the caveats of a passing test. If the test fails only because of an unnoticed crash or a leak, reports only
-/// the other crashes, which did not fail the test. Reports nothing after any other failure.
-fn note_caveats(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
-    let passes = passes(test, outcome.problem.as_ref());
-    if !passes && !matches!(outcome.problem, Some(Problem::UnnoticedCrash(_) | Problem::Leaked(_))) {
-        return;
-    }
-    let mut lines = caveats::of_crashes(scope, test.crashes);
-    lines.extend(scope.outer().iter().flat_map(|group| caveats::of_crashes(group, Crashes::Fail)));
-    if passes {
-        lines.extend(scope.caveats().take_lines());
-    }
-    caveats::print(sink, &test.path(), &lines);
+    outcome.problem = problem.or(outcome.problem.take());
     // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.
-    outcome.comments.extend(lines);
-}
-
-/// Handles leaked processes. With `leaks = "fail"`, a leak fails a passing test. Otherwise each leak is reported in a
-/// note. A test that has already failed gets no notes, because its output lists the leaks.
-fn judge_leaks(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
-    let leaks = scope.leaks();
-    let passes = passes(test, outcome.problem.as_ref());
-    if leaks.is_empty() || !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip) {
-        return;
-    }
-    if passes && test.leaks == Leaks::Fail {
-        outcome.problem = Some(Problem::Leaked(leaks));
-        return;
-    }
-    for leak in leaks {
-        // Also add the leak as a comment, because JSON and JUnit reports contain comments but not notes.
-        outcome.comments.push(leak.to_string());
-        sink.note(&test.path(), Note::Leaked(leak));
-    }
-}
-
-/// If the test passes, reports the node panics that would otherwise go unseen: those that caused no crash and were not
-/// returned to a caller.
-fn note_panics(test: &Test, outcome: &mut AttemptOutcome, scope: &Scope, sink: &EventSink) {
-    if test.crashes != Crashes::Ignore && outcome.problem.is_none() {
-        let lines = caveats::of_panics(scope, &outcome.peers);
-        caveats::print(sink, &test.path(), &lines);
-        outcome.comments.extend(lines);
-    }
+    outcome.comments.extend(warnings);
+    outcome.comments.extend(Consequences::of_group(conclusion.of_groups, ended));
 }
 
 /// The `TestStatus` that is passed to the `end_per_testcase` hooks.

@@ -7,13 +7,11 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 
 use super::cancel::Cancel;
-use super::caveats;
+use super::nemesis;
 use super::worker::{Job, Purpose, Worker};
-use crate::api::options::Crashes;
-use crate::api::verdict::Verdict;
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::{AttemptOutcome, Blocked, Peers, Problem};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Peers, Problem};
 use crate::scope::{Scope, Show};
 
 /// Why the scope of a group ends.
@@ -75,69 +73,54 @@ impl GroupScope {
     /// Returns a failure if a linked peer went down while the group's init hook was not running.
     pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
         let report = self.worker.take_crash()?;
-        // Forget the scope's recorded exits, so that a later check does not report this crash again.
-        self.scope().incidents().forget(|_| true);
         Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
 
-    /// Returns a failure if linked peers crashed and no test noticed.
-    pub(super) fn unnoticed_crash(&mut self) -> Option<Box<AttemptOutcome>> {
-        // A peer may be in the middle of crashing, so wait for such crashes to complete.
-        io_thread::handle().block_on(self.scope().finish_crashes());
-        let exits =
-            Some(self.scope().incidents().take(Verdict::Fails, Crashes::Fail)).filter(|exits| !exits.is_empty())?;
-        let peers = Peers::of(self.scope());
-        Some(Box::new(AttemptOutcome { peers, ..*self.failed(Problem::UnnoticedCrash(exits), Duration::ZERO) }))
+    fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
+        let peers = self.worker.take_peers();
+        self.complete(AttemptOutcome { took, peers, ..AttemptOutcome::default() }, problem)
     }
 
-    fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
-        let scope = self.scope().clone();
+    fn complete(&mut self, mut outcome: AttemptOutcome, problem: Problem) -> Box<AttemptOutcome> {
+        let (scope, failed_at) = (self.scope().clone(), problem.at());
         scope.panics().remove(problem.recorded_panic());
-        let directory = if problem.is_skip() { None } else { scope.directory() };
-        self.has_reported_directory |= directory.is_some();
-        let (peers, failed_at) = (self.worker.take_peers(), problem.at());
-        let mut outcome = Box::new(AttemptOutcome {
-            took,
-            output: scope.output(scope.outer(), false),
-            comments: scope.comments(),
-            directory,
-            peers,
-            problem: Some(problem),
-            ..AttemptOutcome::default()
-        });
+        outcome.directory = if problem.is_skip() { None } else { scope.directory() };
+        self.has_reported_directory |= outcome.directory.is_some();
+        (outcome.output, outcome.problem) = (scope.output(scope.outer(), false), Some(problem));
+        outcome.comments.splice(0..0, scope.comments());
         outcome.keep_files(&scope);
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
-        outcome
+        nemesis::add_evidence(&mut outcome, &scope);
+        Box::new(outcome)
     }
 
-    /// Stops the group's peers. Returns a failure if a peer crashed while it was being stopped.
-    pub(super) fn stop_peers(&mut self) -> Option<Box<AttemptOutcome>> {
-        self.worker.end_scope(FINISHED);
-        self.unnoticed_crash()
+    /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a failure if an incident
+    /// fails the group. `ended` says how its init hook has ended.
+    pub(super) fn conclude(&mut self, ended: Ended, (sink, owner): (&EventSink, &str)) -> Option<Box<AttemptOutcome>> {
+        let scope = self.scope().clone();
+        io_thread::handle().block_on(scope.finish_crashes());
+        // Keep the evidence of a failure that is known already, before the stop changes it.
+        let early = (ended != Ended::Failed && scope.incidents().has_failure()).then(|| {
+            let mut outcome = AttemptOutcome { peers: Peers::of(&scope), ..AttemptOutcome::default() };
+            outcome.keep_files(&scope);
+            outcome
+        });
+        // The tests themselves report the loss of the network switch.
+        let Consequences { problem, warnings } = Consequences::of(self.worker.conclude(FINISHED).incidents, ended);
+        warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
+        let outcome = || AttemptOutcome { peers: Peers::of(&scope), ..AttemptOutcome::default() };
+        problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
     }
 
-    /// Ends everything that the group owns. Keeps the group's directory unless `passed` is true.
+    /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's directory unless `passed` is true.
     ///
     /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still blocked, this is
     /// recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to `sink` under the name `owner`.
     pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
         let scope = self.scope().clone();
-        // Ignore the error: the tests themselves report the loss of the network switch.
-        for doubt in scope.network().report(false).map(|report| report.doubts).unwrap_or_default() {
-            scope.caveats().raise(doubt);
-        }
-        self.worker.end_scope(FINISHED);
-        caveats::print(
-            sink,
-            owner,
-            &[caveats::of_crashes(&scope, Crashes::Fail), scope.caveats().take_lines()].concat(),
-        );
         let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
-        for leak in scope.leaks() {
-            sink.note(owner, Note::Leaked(leak));
-        }
         match (failed, blocked) {
             (Some(failed), blocked) => failed.blocked.extend(blocked),
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),

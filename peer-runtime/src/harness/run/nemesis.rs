@@ -9,6 +9,6 @@ mod none;
 mod trials;
 
 #[cfg(not(feature = "faults"))]
-pub(super) use none::{attempt, prepare};
+pub(crate) use none::{add_evidence, attempt};
 #[cfg(feature = "faults")]
-pub(super) use trials::{attempt, prepare};
+pub(crate) use trials::{add_evidence, attempt};

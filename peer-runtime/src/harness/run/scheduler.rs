@@ -18,7 +18,7 @@ use super::retry::{self, Tried};
 use super::tally::Tally;
 use crate::harness::declare::{Fixtures, Hook, Test};
 use crate::harness::event::{Event, EventSink, Finished, Note, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Problem, SkippedBy, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Ended, Problem, SkippedBy, Verdict};
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};
@@ -29,7 +29,6 @@ const TIMETRAP: Duration = Duration::from_secs(60);
 
 /// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
-    super::nemesis::prepare();
     let started = Instant::now();
     let tests = plan.tests();
     let is_shuffled =
@@ -133,6 +132,7 @@ impl Scheduler<'_> {
             context.surroundings.limit = self.limit(limit);
         }
         context.surroundings.needs_network |= group.network;
+        context.surroundings.policy = context.surroundings.policy.and(group.policy());
         for round in 1..=group.repeat.rounds {
             if group.repeat.rounds > 1 {
                 context.round = Some((round, group.repeat.rounds));
@@ -177,11 +177,17 @@ impl Scheduler<'_> {
         let needs_network = std::mem::take(&mut context.surroundings.needs_network);
         let mut scope =
             GroupScope::new(name, self.show(owner), self.cancel, &context.surroundings.outer, needs_network);
+        scope.scope().incidents().add_policy(context.surroundings.policy);
         if let Some(init) = branch.init {
             match self.hook(init, &mut scope, &context) {
                 Ok(fixtures) => context.surroundings.fixtures = fixtures,
-                Err(mut failed) => {
-                    let was_skipped = failed.problem.as_ref().is_some_and(Problem::is_skip);
+                Err(failed) => {
+                    let is_skip = |failed: &AttemptOutcome| failed.problem.as_ref().is_some_and(Problem::is_skip);
+                    let ended = if is_skip(&failed) { Ended::Skipped } else { Ended::Failed };
+                    let incident = scope.conclude(ended, (self.sink, owner));
+                    let crash = if ended == Ended::Skipped { scope.crash() } else { None };
+                    let mut failed = crash.or(incident).unwrap_or(failed);
+                    let was_skipped = is_skip(&failed);
                     let was_interrupted = matches!(failed.problem, Some(Problem::Interrupted));
                     // End the scope first, so that the hook's report can mention a thread that is still blocked.
                     scope.end(was_skipped, Some(&mut failed), (self.sink, owner));
@@ -211,9 +217,7 @@ impl Scheduler<'_> {
         let dropped = scope.drop_fixtures(fixtures, context.surroundings.limit);
         drop(registered);
         failures.extend(dropped.err().map(|failed| (owner.to_owned(), failed)));
-        let crash = scope.unnoticed_crash();
-        let crash_in_stop = scope.stop_peers();
-        failures.extend(crash.or(crash_in_stop).map(|crash| (owner.to_owned(), crash)));
+        failures.extend(scope.conclude(Ended::Passed, (self.sink, owner)).map(|failed| (owner.to_owned(), failed)));
         // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
         // the last failure of the list, and the blocked thread should not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));

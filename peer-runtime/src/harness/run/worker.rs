@@ -10,7 +10,6 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use peer_base::util::io_thread;
 use peer_base::util::setting;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
@@ -23,7 +22,7 @@ use crate::api::observation::Poller;
 use crate::harness::awaits;
 use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value, drive};
 use crate::harness::outcome::{PanicProblem, Peers, Problem};
-use crate::scope::{self, Scope, Show};
+use crate::scope::{self, Conclusion, Occasion, Scope, Show};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
 /// timetrap, for example. After this time, its end hooks run anyway.
@@ -354,8 +353,8 @@ impl Worker {
 
     /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
     /// running at the end of the grace period are killed.
-    pub(super) fn end_scope(&self, why: &str) {
-        io_thread::handle().block_on(self.scope.end_before(why, Box::pin(self.cancel.grace_expired())));
+    pub(super) fn conclude(&self, why: &str) -> Conclusion {
+        self.scope.conclude(Occasion::OwnerEnded { why, too_late: Box::pin(self.cancel.grace_expired()) })
     }
 
     /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
@@ -497,6 +496,6 @@ mod tests {
             })
         });
         assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Problem::NotRun(_))));
-        worker.end_scope("the test ended");
+        worker.conclude("the test ended");
     }
 }

@@ -73,7 +73,7 @@ impl Injector<'_> {
     fn doubt_late_exit(&self, index: usize, Member { node, .. }: &Member, reason: Reason) {
         if reason != Reason::Exited(0) && !node.current().life.was_killed() {
             let (node, fault) = (node.id().name.to_string(), self.steps[index].to_string());
-            self.cluster.scope.caveats().raise(Doubt::LeftLate { node, fault, reason: reason.to_string() });
+            self.cluster.scope.incidents().raise(Doubt::LeftLate { node, fault, reason: reason.to_string() });
         }
     }
 

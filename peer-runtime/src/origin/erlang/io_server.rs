@@ -13,7 +13,7 @@ use peer_node::term::reader::Reader;
 use peer_node::term::{self, Atom, Term};
 
 use super::super::incarnation::Incarnation;
-use super::super::output::Source;
+use super::super::journal::Source;
 use super::super::pending_calls::CallAnswer;
 use super::calls::{call, call_encoded};
 use crate::api::options::Input;

@@ -113,7 +113,7 @@ impl Attempts {
             ReadyCondition::Check(check) => interrupted(interrupt, check::call(check)).await,
         };
         match look {
-            Look::Ready => refuse(
+            Look::Ready | Look::Unclear(_) => refuse(
                 "the readiness check succeeds before the program has started, so it may be reaching an earlier server"
                     .to_owned(),
                 "stop that server, or give the program a free port; the `ready` check must not succeed while your \

@@ -10,6 +10,7 @@ use tokio::sync::oneshot;
 
 use super::look::Look;
 use crate::api::options::Check;
+use crate::diag::caveat::Doubt;
 
 const THREAD: &str = "peer-ready";
 
@@ -39,7 +40,8 @@ pub(super) async fn call(check: &Check) -> Look {
                 biased;
                 () = done.closed() => Look::Ended,
                 found = check.call() => match found {
-                    Ok(()) => Look::Ready,
+                    Ok(None) => Look::Ready,
+                    Ok(Some(answer)) => Look::Unclear(Doubt::UnclearAnswer { wait: format!("`Ready::Check`, {check},"), answer }),
                     Err(last) => Look::not_yet(format!("its last result: {}", truncate::start(&last, QUOTED))),
                 },
             }

@@ -3,8 +3,12 @@
 use std::net::SocketAddr;
 use std::pin::Pin;
 
+use crate::diag::caveat::Doubt;
+
 pub(super) enum Look {
     Ready,
+    /// The program counts as ready, with a warning.
+    Unclear(Doubt),
     NotYet(Miss),
     /// The check has failed permanently, so another attempt would not help.
     Never {

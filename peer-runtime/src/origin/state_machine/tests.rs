@@ -2,7 +2,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::api::verdict::{Cause, KILLED as SIGKILL};
+use crate::api::ending::{Cause, KILLED as SIGKILL};
 
 const GRACE: Duration = Duration::from_secs(7);
 const ABORTED: Reason = Reason::Killed(6);
@@ -18,6 +18,7 @@ fn booting(boot_reports: u8) -> StateMachine {
         boot_reports,
         grace: GRACE,
         is_graceful: true,
+        usual_stops: Vec::new(),
         exit_after_link: Duration::from_secs(1),
         is_exit_slow: false,
         unknown_end: SIGKILL,
@@ -69,7 +70,10 @@ fn no_request_excuses_an_end_that_had_begun() {
         for exit in [SIGKILL, ABORTED, Reason::Exited(3)] {
             let mut machine = running();
             machine.handle(Event::Requested(request.clone()));
-            assert_eq!(machine.end(exit.clone()), Ending { exit: exit.clone(), requests: Requests::default() });
+            assert_eq!(
+                machine.end(exit.clone()),
+                Ending { exit: exit.clone(), requests: Requests::default(), is_announced: false }
+            );
 
             let mut machine = running();
             machine.handle(Event::LinkLost);
@@ -86,7 +90,7 @@ fn a_crash_handler_that_does_not_end_is_reported_with_its_signal() {
         machine.handle(Event::Requested(request));
         let actions = machine.handle(Event::Examined(Condition::InCrashHandler(6)));
         assert_eq!((&actions[0], &actions[1..]), (&Action::ReportStuckCrash, &KILL[..]));
-        assert_eq!(machine.end(SIGKILL), Ending { exit: ABORTED, requests: Requests::default() });
+        assert_eq!(machine.end(SIGKILL), Ending { exit: ABORTED, requests: Requests::default(), is_announced: false });
     }
 }
 

@@ -24,11 +24,13 @@ use crate::api::peer_ip::HostAddress;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
-use crate::protocol::wire::keeper::{Condition, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
+use crate::protocol::wire::keeper::{Condition, CrashedChild, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
 
-/// How long to wait for a relay to report the condition of a process. After this time-out, the process is assumed to be
-/// healthy.
+/// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.
 const EXAMINED: Duration = Duration::from_secs(2);
+
+/// The maximum number of crashed descendants that are remembered.
+const CRASHED_CHILDREN: usize = 16;
 
 /// A supervisor of processes: either the local keeper, or the keeper on another host.
 pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
@@ -69,6 +71,7 @@ pub(crate) struct Process {
     ran_out_of_memory: AtomicBool,
     /// The processes that this process leaked. Set once all its descendants have exited.
     gone: watch::Sender<Option<Vec<LeakedProcess>>>,
+    crashed_children: Mutex<Vec<CrashedChild>>,
     /// The sequence number of the latest pause or resume request. The lock allows only one request at a time. The
     /// number is used to ignore late answers to earlier requests.
     turn: tokio::sync::Mutex<u32>,
@@ -94,6 +97,7 @@ impl Process {
             killed_before,
             ran_out_of_memory,
             gone,
+            crashed_children: Mutex::default(),
             turn,
             pausing,
             examining: Mutex::default(),
@@ -135,6 +139,13 @@ impl Process {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
         }
+        if !processes::can_inspect(self.pid) {
+            return if self.crash_watch.get().is_some_and(CrashWatch::is_fatal) {
+                Condition::Ending
+            } else {
+                Condition::Unknown
+            };
+        }
         // A crash has three stages: the signal is pending, the handler runs, and the process exits. Check them in that
         // order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
@@ -158,7 +169,17 @@ impl Process {
         let (sender, answer) = oneshot::channel();
         self.examining.lock().push_back(sender);
         self.keeper.request(self.tag, ProcessRequest::Examine(look));
-        io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Healthy)
+        io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Unknown)
+    }
+
+    /// Returns the CPU time of the process, if one of its threads has work to do. Always `None` on another host.
+    pub(crate) fn busy(&self) -> Option<Duration> {
+        (self.is_here() && !self.has_ended()).then(|| processes::busy(self.pid))?
+    }
+
+    /// Returns the descendants whose crash only the keeper has seen. Call it once the process is [`gone`](Self::gone).
+    pub(crate) fn crashed_children(&self) -> Vec<CrashedChild> {
+        self.crashed_children.lock().clone()
     }
 
     /// Whether the kernel has killed any process for lack of memory since this process was spawned. Call it after this
@@ -280,6 +301,11 @@ impl Process {
                 Exit::Signal(signal) => Reason::Killed(signal),
             }))),
             ProcessEvent::Gone { leaked } => drop(self.gone.send_replace(Some(leaked))),
+            ProcessEvent::ChildCrashed(child) => {
+                let mut children = self.crashed_children.lock();
+                children.push(child);
+                children.truncate(CRASHED_CHILDREN);
+            }
             ProcessEvent::KeeperFailed(why) => {
                 self.keeper_error.get_or_init(|| why);
                 self.lost(Reason::KeeperLost);

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
-use rustix::process::{Signal, WaitOptions};
+use rustix::process::{Signal, WaitId, WaitIdOptions, WaitOptions};
 
 mod pausing;
 
@@ -15,7 +15,10 @@ use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, NameLease, Orphans, SignalFd};
-use crate::protocol::wire::keeper::{Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
+use crate::protocol::wire::keeper::{
+    CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step,
+};
+use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 
 /// How long an exiting keeper waits for its guards, the child processes that remove containers, pods and jobs. A
@@ -340,9 +343,25 @@ impl Supervisor {
         }
     }
 
+    /// Call it before reaping the orphan, while its tag and its name can still be read.
+    fn report_crash_of_orphan(&mut self, pid: u32) {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = tree::pid(pid).ok().and_then(|id| rustix::process::waitid(WaitId::Pid(id), options).ok()?);
+        if let Some(signal) = status.and_then(|status| status.terminating_signal())
+            && Reason::Killed(signal).is_crash_signal()
+            && let Some(tag) = self.inherited.tag(pid).filter(|tag| self.children.contains_key(tag))
+        {
+            let child = CrashedChild { name: os::processes::name(pid), signal };
+            self.socket.queue(&event(tag, ProcessEvent::ChildCrashed(child)));
+        }
+    }
+
     /// Reaps a child if it has exited. Returns whether it was reaped.
     fn reap(&mut self, pid: u32) -> bool {
         let Ok(id) = tree::pid(pid) else { return false };
+        if !self.tags.contains_key(&pid) {
+            self.report_crash_of_orphan(pid);
+        }
         // Fails for a process that is not a child of this one.
         let reaped = matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_)));
         if reaped {

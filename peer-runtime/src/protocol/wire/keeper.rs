@@ -117,6 +117,14 @@ pub(crate) enum ProcessEvent {
     KeeperFailed(String),
     /// The answer to `Examine`.
     Examined { condition: Condition, tracing_remark: Option<String> },
+    /// A descendant has died of a crash signal, and its parent has ended without reading that status.
+    ChildCrashed(CrashedChild),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CrashedChild {
+    pub(crate) name: String,
+    pub(crate) signal: i32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,12 +10,15 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
 
 use super::Scope;
-use crate::origin::{self, Peer};
+use crate::origin::{self, Incarnation, Peer};
 use crate::process::host::HostLease;
 
 /// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
 /// shutdown policies.
 const SCOPE_END: Duration = Duration::from_secs(10);
+
+/// A future that completes when the peers may take no more time to stop.
+type TooLate<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 impl Scope {
     /// Removes the scope's directory if the test has passed. Returns the path if the directory is kept instead. The
@@ -35,7 +38,13 @@ impl Scope {
     /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
     /// still running or can be restarted.
     pub(crate) fn is_needed(&self) -> bool {
-        self.0.peers.survivors().iter().any(|peer| peer.is_held || !peer.current.life.is_down())
+        !self.needed_peers().is_empty()
+    }
+
+    /// Returns the names of the peers that outlive the scope, and are still running or can be restarted.
+    pub(in crate::scope) fn needed_peers(&self) -> Vec<Arc<str>> {
+        let needed = self.0.peers.survivors().into_iter().filter(|peer| peer.is_held || !peer.current.life.is_down());
+        needed.map(|peer| Arc::clone(&peer.current.identity.name)).collect()
     }
 
     /// Returns whether the scope may have files on other hosts.
@@ -71,24 +80,8 @@ impl Scope {
     }
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
-    pub(crate) async fn end_before(&self, why: &str, mut too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>) {
-        // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
-        // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
-        // although it exited after `since`, so its crash would be blamed on the end of the scope.
-        let (ending, since) = (self.0.peers.ending(), Instant::now());
-        let ending = tokio::select! {
-            biased;
-            // Wait for the list of peers that were already exiting. The end of the scope did not cause their crashes.
-            ending = ending => ending,
-            () = &mut too_late => {
-                too_late = Box::pin(std::future::ready(()));
-                Vec::new()
-            }
-        };
-        // Peers that outlive the scope are not stopped here, so the end of the scope cannot explain their crashes
-        // either.
-        let innocent = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
-        self.0.incidents.end(since, innocent.map(|peer| Arc::clone(&peer.identity.name)).collect());
+    pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
+        let too_late = self.prepare_stop(too_late).await;
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
@@ -103,13 +96,35 @@ impl Scope {
         }
     }
 
+    /// Stops all peers, including those that were to outlive the scope.
+    pub(in crate::scope) async fn stop_survivors(&self) {
+        self.0.peers.end_survival();
+        let too_late = self.prepare_stop(Box::pin(std::future::pending())).await;
+        self.stop(self.0.peers.all(), too_late).await;
+    }
+
+    /// Lets the crashes that have begun run their course, so that the stop neither hides them nor takes the blame.
+    /// Returns `too_late`, or a replacement if it has completed.
+    async fn prepare_stop<'a>(&self, mut too_late: TooLate<'a>) -> TooLate<'a> {
+        // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
+        // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
+        // although it exited after `since`, so its crash would be blamed on the end of the scope.
+        let (ending, since) = (self.0.peers.ending(), Instant::now());
+        // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the peers
+        // that outlive it.
+        let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
+        let others = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
+        self.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
+        let stopping = self.0.peers.ending_with_scope();
+        let peers: Vec<&Incarnation> = stopping.iter().map(Arc::as_ref).collect();
+        unless_too_late(&mut too_late, origin::come_to_rest(&peers)).await;
+        peers.into_iter().for_each(Incarnation::ask_to_end);
+        too_late
+    }
+
     /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
     /// completes.
-    pub(in crate::scope) async fn stop(
-        &self,
-        peers: Vec<Peer>,
-        too_late: Pin<Box<dyn Future<Output = ()> + Send + '_>>,
-    ) {
+    async fn stop(&self, peers: Vec<Peer>, too_late: TooLate<'_>) {
         let longest =
             peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
         let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
@@ -131,6 +146,18 @@ impl Scope {
         let down = self.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down());
         leave_hosts(down).await;
         self.0.console.flush();
+    }
+}
+
+/// Runs `work`, unless `too_late` completes first. In that case `too_late` is replaced, so that it can be polled again.
+async fn unless_too_late<T>(too_late: &mut TooLate<'_>, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        biased;
+        done = work => Some(done),
+        () = &mut *too_late => {
+            *too_late = Box::pin(std::future::ready(()));
+            None
+        }
     }
 }
 

@@ -34,7 +34,7 @@ impl Scope {
     }
 
     /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports contain.
-    pub(crate) fn conclude(&self, text: String) {
+    pub(crate) fn record_exploration(&self, text: String) {
         self.progress().announce(text.clone());
         self.comment(text);
     }

@@ -11,12 +11,9 @@ use peer_node::diag::panic::Record;
 use super::Scope;
 use crate::diag::fault_band::{BandSpan, FaultBand};
 use crate::diag::labels::Labels;
-use crate::diag::leak::Leak;
 use crate::origin::Snapshot;
 use crate::scope::console::Line;
-use crate::scope::incidents::Incidents;
 use crate::scope::panics::Panics;
-use crate::scope::printed_panics::PrintedPanic;
 use crate::util::bounded_log::BoundedLog;
 
 /// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
@@ -68,34 +65,12 @@ impl Scope {
         self.0.console.since()
     }
 
-    /// Returns the record of unexpected peer exits, and of panics that callers received as errors.
-    pub(crate) fn incidents(&self) -> &Incidents {
-        &self.0.incidents
-    }
-
-    /// Returns the panics that the scope's peers printed, except those that a caller received as an error.
-    pub(crate) fn unknown_panics(&self) -> Vec<PrintedPanic> {
-        let mut panics = self.printed_panics();
-        self.0.incidents.retain_unknown(&mut panics);
-        panics
-    }
-
-    /// Returns all panics that the scope's peers printed.
-    pub(crate) fn printed_panics(&self) -> Vec<PrintedPanic> {
-        self.0.console.panics()
-    }
-
     pub(crate) fn panics(&self) -> &Panics {
         &self.0.records.panics
     }
 
     pub(crate) fn directory(&self) -> Option<PathBuf> {
         self.0.resources.priv_dir.made()
-    }
-
-    /// Removes and returns the records of processes that the scope's peers leaked.
-    pub(crate) fn leaks(&self) -> Vec<Leak> {
-        std::mem::take(&mut *self.0.leaks.lock())
     }
 
     pub(crate) fn comment(&self, text: String) {

@@ -36,6 +36,12 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
     executable.file_name()?.to_str()?.strip_prefix(&name::of_program(executable))?.strip_prefix('-')
 }
 
+/// Whether this executable has a file name that cargo gives to test targets.
+#[cfg(feature = "test")]
+pub(crate) fn has_name_of_test() -> bool {
+    hash_of_test(&name::own_path()).is_some()
+}
+
 /// Reads the fingerprint of a test executable, which is the only record of its features. A nextest archive has none.
 #[cfg(feature = "test")]
 pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {

@@ -42,15 +42,10 @@ pub(crate) fn own() -> Option<&'static Built> {
     OWN.as_ref()
 }
 
-/// Whether this executable has a file name that cargo gives to test targets. This does not run cargo.
-pub(crate) fn has_name_of_test() -> bool {
-    private_layout::hash_of_test(&name::own_path()).is_some()
-}
-
 fn find(package: String) -> Built {
     let own = name::own_path();
     let Some(profile) = Profile::own() else { return Built::Elsewhere };
-    if !has_name_of_test() {
+    if !private_layout::has_name_of_test() {
         return Built::Otherwise;
     }
     let name = name::of_program(&own);

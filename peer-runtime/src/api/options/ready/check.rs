@@ -1,6 +1,5 @@
 //! The closure of `Ready::Check`.
 
-use std::any::Any;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::{AssertUnwindSafe, Location};
@@ -9,10 +8,12 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, threads};
 
+use crate::api::answer::answer;
 use crate::api::look::Look;
 
 /// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
-type Call = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+/// Otherwise the future describes the result if it is unclear.
+type Call = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
 
 struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);
 
@@ -48,19 +49,14 @@ impl Check {
         let check = Arc::new(check);
         let call = move |ip| -> Call {
             let check = Arc::clone(&check);
-            Box::pin(async move {
-                let found = check(ip).await.found()?;
-                // `Ok(false)` and `Some(false)` mean "not ready", as in `ping().map(|reply| reply == "PONG")`.
-                let is_no = (&found as &dyn Any).downcast_ref() == Some(&false);
-                if is_no { Err("it returned `false`".to_owned()) } else { Ok(()) }
-            })
+            Box::pin(async move { Ok(answer(check(ip).await)?.unclear) })
         };
         let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
         Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }
     }
 
     /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
-    pub(crate) async fn call(&self) -> Result<(), String> {
+    pub(crate) async fn call(&self) -> Result<Option<String>, String> {
         let Closure(Some(closure)) = &**self.closure else { return Err("it was dropped".to_owned()) };
         closure(self.ip).await
     }

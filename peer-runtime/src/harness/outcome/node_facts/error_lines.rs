@@ -6,9 +6,9 @@ use std::time::Duration;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::truncate;
 
+use crate::diag::foreign::crashes::printed_panic::printed_location;
 use crate::diag::foreign::log_lines;
-use crate::diag::foreign::printed_panic::printed_location;
-use crate::scope::Line;
+use crate::scope::{Line, LineKind};
 
 /// How many of the earliest distinct errors are kept. The latest error is kept in addition.
 const FIRST: usize = 2;
@@ -54,7 +54,7 @@ fn distinct(nodes: &[NodeId], output: &[Line], until: Duration) -> Vec<ErrorLine
     // Skip panic messages, because the report shows panics separately. A panic's message is the line after its
     // location.
     let mut panicking = HashSet::new();
-    let printed = output.iter().filter(|line| line.at <= until && !line.is_note()).filter(|line| {
+    let printed = output.iter().filter(|line| line.at <= until && line.kind == LineKind::Output).filter(|line| {
         let is_message = !panicking.is_empty() && panicking.remove(&line.node);
         panicking.extend(printed_location(&line.text).map(|_| &line.node));
         !is_message

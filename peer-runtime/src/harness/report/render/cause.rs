@@ -58,6 +58,9 @@ impl Cause {
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
                 Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
             }
+            Problem::Warned { .. } | Problem::Leaked(_) => {
+                Self::new(format!("test `{name}` has warnings, so the run fails"), &problem.to_string())
+            }
             _ => Self::new(format!("test `{name}` failed{at}"), &problem.to_string()),
         }
     }
@@ -69,6 +72,7 @@ impl Cause {
             Problem::UnnoticedCrash(_) => {
                 Self::new(format!("a node of `{name}` crashed and no test noticed"), &problem.to_string())
             }
+            Problem::Warned { .. } => Self::new(format!("the group of `{name}` has warnings"), &problem.to_string()),
             _ => Self { backtrace: backtrace(problem), ..Self::new(hook_subject(name, problem), &problem.to_string()) },
         }
     }
@@ -168,12 +172,16 @@ fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
         Some(Problem::Leaked(leaks)) => {
             let what = if leaks.len() == 1 { "a process" } else { "processes" };
             let leaks: Vec<String> = leaks.iter().map(ToString::to_string).collect();
-            Cause::new(format!("({place}) leaked {what}, which `leaks = \"fail\"` forbids"), &leaks.join("\n"))
+            Cause::new(
+                format!("({place}) leaked {what}, which `leaks = \"fail\"` and `strict` forbid"),
+                &leaks.join("\n"),
+            )
         }
         Some(problem @ Problem::UnnoticedCrash(exits)) => {
             let who = if exits.len() == 1 { "a node" } else { "nodes" };
             Cause::new(format!("({place}) passed, but {who} crashed unnoticed"), &problem.to_string())
         }
+        Some(Problem::Warned { .. }) => Cause::new(format!("({place}) is strict, and has warnings"), &text(problem)),
         Some(Problem::NotRun(error)) => bare(format!("({place}) could not run: {error}")),
     }
 }

@@ -15,7 +15,6 @@ pub(crate) use activity::{Activity, NodeActivity};
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {
     let text = match note {
-        Note::Leaked(leak) => leak.to_string(),
         Note::DirectoryKept(path) => format!("kept directory: {}", path.display()),
         Note::Blocked(by) => blocked(by),
         Note::SignalsNotWatched(error) => {

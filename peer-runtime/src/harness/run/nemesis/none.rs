@@ -5,7 +5,7 @@ use crate::harness::event::EventSink;
 use crate::harness::outcome::AttemptOutcome;
 use crate::scope::Scope;
 
-pub(crate) fn prepare() {}
+pub(crate) fn add_evidence(_: &mut AttemptOutcome, _: &Scope) {}
 
 pub(crate) fn attempt(
     _: &Test,

@@ -22,9 +22,29 @@ use crate::scope::progress::Printer;
 
 const SHRUNK_FILE: &str = "shrunk.txt";
 
-/// Starts tracking the operation histories that tests record. Must be called before the first test or hook runs.
-pub(crate) fn prepare() {
-    crate::nemesis::watch_histories();
+/// Adds the histories and the fault schedule of `scope` to the outcome of a failed hook or plain test.
+pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
+    if !outcome.problem.as_ref().is_some_and(Problem::is_skip) {
+        add_trial(outcome, &Trial::of(scope), !matches!(outcome.problem, Some(Problem::Interrupted)));
+    }
+}
+
+/// With `may_check`, also checks the histories that the test did not check before it failed.
+fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial, may_check: bool) {
+    let histories = trial.histories.lock().clone();
+    histories::add(outcome, &histories, may_check);
+    if let Some(seed) =
+        trial.seed.get().filter(|seed| trial.played.get().is_none_or(|played| played.seed != Some(**seed)))
+    {
+        outcome.seed = Some(*seed);
+        outcome.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
+    }
+    let Some(Played { schedule, seed }) = trial.played.get() else { return };
+    outcome.seed = seed.or(outcome.seed);
+    let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
+    let injected = trial.injected.lock().len();
+    outcome.comments.push(format!("the nemesis injected {injected} of {}{seed}", faults(schedule)));
+    outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
 }
 
 /// Runs one attempt of `test`. If the attempt fails, adds the fault schedule to the outcome. Also shrinks the schedule
@@ -38,7 +58,7 @@ pub(crate) fn attempt(
     on_start: &dyn Fn(&Scope),
     run: impl Fn(&dyn Fn(&Scope)) -> AttemptOutcome,
 ) -> AttemptOutcome {
-    let trial = Arc::<Trial>::default();
+    let trial = Arc::new(Trial { is_attempt: true, ..Trial::default() });
     let (notes, path) = (sink.clone(), test.path());
     let printer: Arc<Printer> = Arc::new(move |text| notes.note(&path, Note::Progress(text)));
     let mut outcome = run(&|scope| {
@@ -47,23 +67,8 @@ pub(crate) fn attempt(
         on_start(scope);
     });
     let Some(symptom) = Symptom::of(test, &outcome, &trial) else { return outcome };
-    let histories = trial.histories.lock().clone();
-    histories::add(&mut outcome, &histories, symptom.verdict != Verdict::Interrupted);
-    if let Some(seed) =
-        trial.seed.get().filter(|seed| trial.played.get().is_none_or(|played| played.seed != Some(**seed)))
-    {
-        outcome.seed = Some(*seed);
-        outcome.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
-    }
-    let Some(Played { schedule, seed }) = trial.played.get() else { return outcome };
-    outcome.seed = seed.or(outcome.seed);
-    let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
-    outcome.comments.push(format!(
-        "the nemesis injected {} of {}{seed}",
-        trial.injected.lock().len(),
-        faults(schedule)
-    ));
-    outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
+    add_trial(&mut outcome, &trial, symptom.verdict != Verdict::Interrupted);
+    let Some(Played { schedule, .. }) = trial.played.get() else { return outcome };
     let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
     let command = trial.seed.get().map(|seed| format!("PEER_SEED={seed} ")).unwrap_or_default() + &command;
     let mut replay =
@@ -151,8 +156,12 @@ impl<R: Fn(&dyn Fn(&Scope)) -> AttemptOutcome> Subject for Rerun<'_, R> {
         if (self.is_pointless)() {
             return None;
         }
-        let trial =
-            Arc::new(Trial { candidate: Some(schedule.clone()), seed: Arc::clone(&self.seed), ..Trial::default() });
+        let trial = Arc::new(Trial {
+            is_attempt: true,
+            candidate: Some(schedule.clone()),
+            seed: Arc::clone(&self.seed),
+            ..Trial::default()
+        });
         let outcome = (self.run)(&|scope| trial.watch(scope));
         // Remove the rerun's directory, because only the original failure is reported.
         if let Some(directory) = outcome.directory.as_ref().filter(|directory| directory.exists())

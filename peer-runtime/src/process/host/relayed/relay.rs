@@ -220,6 +220,7 @@ impl Relay {
             self.trunk.control(FromRelay::Crashed { process: id, report });
         }
         let leaked = process.gone().await;
+        process.crashed_children().into_iter().for_each(|child| self.report(id, ProcessEvent::ChildCrashed(child)));
         self.processes.lock().remove(&id);
         // Tell the forwarding tasks to send the remaining output, which must precede the `Gone` event. This send fails
         // if those tasks have already finished.

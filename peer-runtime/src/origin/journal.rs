@@ -1,8 +1,8 @@
-//! The spool, which stores all output of a peer across its restarts. The newest output is in memory, and the rest is in
-//! a file.
+//! The journal, which stores all output of a peer across its restarts, and the origin's notes about the peer. The newest
+//! part is in memory, and the rest is in a file.
 //!
-//! The spool is a sequence of records. Each record consists of a header and the bytes of one read from the peer's
-//! output. A *position* is a byte offset into this sequence.
+//! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
+//! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -15,25 +15,34 @@ use std::time::Duration;
 use peer_base::util::name;
 use rustix::process::{Resource, getrlimit};
 
-use super::output::Source;
 use crate::resources;
 
 #[cfg(test)]
 mod tests;
 
-/// Maximum number of output bytes that the spool file of one peer holds.
+/// Maximum number of output bytes that the journal file of one peer holds.
 const LIMIT: u64 = 2 << 30;
 /// Approximate size of each of the two in-memory segments. A peer that prints less than twice this amount needs no
-/// spool file.
+/// journal file.
 const SEGMENT: usize = 1 << 20;
-/// The disk space that the spool file must leave free, because the peers may write to the same disk.
+/// The disk space that the journal file must leave free, because the peers may write to the same disk.
 const SPARED: u64 = 64 << 20;
 /// Maximum number of output bytes in one record.
 const LONGEST: usize = 16 << 10;
-/// Size of a record header. The header holds the output stream, the time in nanoseconds, and the length.
+/// Size of a record header. The header holds the source, the time in nanoseconds, and the length.
 const HEADER: usize = 1 + 8 + 2;
-/// Maximum number of bytes that `Spool::read` returns at once. This is enough for the longest record.
+/// Maximum number of bytes that `Journal::read` returns at once. This is enough for the longest record.
 const BATCH: usize = 64 << 10;
+
+/// Who wrote a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    /// All output of the process, or its standard output alone if standard error is separate.
+    Console,
+    Stderr,
+    /// The origin.
+    Note,
+}
 
 /// Why a part of the output is missing.
 #[derive(Clone, Debug)]
@@ -56,7 +65,7 @@ struct Segment {
 }
 
 #[derive(Debug)]
-pub(super) struct Spool {
+pub(super) struct Journal {
     /// Number of output bytes that may still be written to the file.
     room: u64,
     file: Option<File>,
@@ -72,32 +81,49 @@ pub(super) struct Spool {
     loss: Option<Loss>,
     /// The position at which the output of each process begins.
     starts: Vec<u64>,
+    /// How many processes have begun.
+    processes: u64,
 }
 
-impl Default for Spool {
+impl Default for Journal {
     fn default() -> Self {
         let (segments, is_within_line, starts) = Default::default();
-        Self { room: LIMIT, file: None, written: 0, in_memory: 0, segments, is_within_line, loss: None, starts }
+        Self {
+            room: LIMIT,
+            file: None,
+            written: 0,
+            in_memory: 0,
+            segments,
+            is_within_line,
+            loss: None,
+            starts,
+            processes: 0,
+        }
     }
 }
 
-impl Spool {
+impl Journal {
     /// The position of the next record.
     pub(super) fn end(&self) -> u64 {
         self.in_memory + (self.segments[0].records.len() + self.segments[1].records.len()) as u64
     }
 
-    /// Returns the position at which the output of a new process begins.
-    pub(super) fn begin_process(&mut self) -> u64 {
+    /// Returns the position at which the output of a new process begins, and the number of that process.
+    pub(super) fn begin_process(&mut self) -> (u64, u64) {
         let end = self.end();
         self.is_within_line = [false; 2];
         if self.starts.last() != Some(&end) {
             self.starts.push(end);
         }
-        end
+        self.processes += 1;
+        (end, self.processes)
     }
 
-    /// Returns the position at which the output of each process begins, followed by the end position of the spool.
+    pub(super) fn processes(&self) -> u64 {
+        self.processes
+    }
+
+    /// Returns the position at which the output of each process begins, followed by the end position of the journal.
     pub(super) fn bounds(&self) -> Vec<u64> {
         self.starts.iter().copied().chain([self.end()]).collect()
     }
@@ -110,12 +136,14 @@ impl Spool {
                 self.rotate();
             }
             let Segment { records, printed, .. } = &mut self.segments[1];
-            records.push(u8::from(source == Source::Stderr));
+            records.push(source as u8);
             records.extend_from_slice(&u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).to_le_bytes());
             records.extend_from_slice(&(bytes.len() as u16).to_le_bytes());
             records.extend_from_slice(bytes);
             *printed += bytes.len() as u64;
-            self.is_within_line[source as usize] = !matches!(bytes, [.., b'\n']);
+            if let Some(is_within_line) = self.is_within_line.get_mut(source as usize) {
+                *is_within_line = !matches!(bytes, [.., b'\n']);
+            }
         }
         self.loss.clone().filter(|_| was_whole)
     }
@@ -193,7 +221,7 @@ impl Spool {
     }
 }
 
-/// Creates the spool file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
+/// Creates the journal file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
 /// peer outlives its test's directory. It also disappears if the origin is killed.
 fn create() -> io::Result<File> {
     loop {
@@ -217,7 +245,7 @@ pub(super) struct Record<'a> {
 }
 
 impl Record<'_> {
-    /// Returns the size of this record in the spool, including its header.
+    /// Returns the size of this record in the journal, including its header.
     pub(super) fn size(&self) -> u64 {
         (HEADER + self.bytes.len()) as u64
     }
@@ -230,7 +258,7 @@ impl Records {
             let ([source, time @ .., low, high], more) = rest.split_first_chunk::<HEADER>()?;
             let (bytes, more) = more.split_at_checked(u16::from_le_bytes([*low, *high]).into())?;
             rest = more;
-            let source = if *source == 0 { Source::Console } else { Source::Stderr };
+            let source = *[Source::Console, Source::Stderr, Source::Note].get(usize::from(*source))?;
             Some(Record { source, time: Duration::from_nanos(u64::from_le_bytes(*time)), bytes })
         })
     }

@@ -1,0 +1,107 @@
+//! The rule that `eventually` and `Ready::Check` share: a negative answer inside `Ok` or `Some` means "not yet".
+//!
+//! The type of that answer is generic and not `'static`, and a further bound on it would break existing programs. So
+//! this module finds the type at run time.
+
+use std::any::type_name;
+use std::hash::{Hash, Hasher};
+use std::{io, mem};
+
+use peer_base::os::downcast;
+use peer_node::diag::error::Error;
+use peer_node::diag::failure::Failure;
+
+use super::look::Look;
+
+const RESULT: &str = "core::result::Result<";
+const OPTION: &str = "core::option::Option<";
+
+/// A result that ends the wait.
+pub(crate) struct Answer<T> {
+    pub(crate) found: T,
+    /// Describes the result, if it may also mean "not yet".
+    pub(crate) unclear: Option<String>,
+}
+
+/// The error describes a result that means "not yet".
+pub(crate) fn answer<L: Look>(look: L) -> Result<Answer<L::Found>, String> {
+    let (found, name) = (look.found()?, type_name::<L::Found>());
+    let outer = if type_name::<L>().starts_with(OPTION) { "Some" } else { "Ok" };
+    let unclear = match inner_bool(&found) {
+        Some(true) => None,
+        Some(false) => return Err("it returned `false`".to_owned()),
+        None if name.starts_with(RESULT) && variant(&found) == variant(&Err::<(), ()>(())) => {
+            return Err(format!("it returned `{outer}(Err(..))`"));
+        }
+        None if name.starts_with(OPTION) && variant(&found) == variant(&None::<()>) => {
+            Some(format!("`{outer}(None)`; to wait for `Some`, turn the `None` into an error"))
+        }
+        None => hides_answer(name).then(|| {
+            format!("a nested value that `peer` cannot look into, `{outer}({name})`; flatten it, for example with `?`")
+        }),
+    };
+    Ok(Answer { found, unclear })
+}
+
+/// Finds the `bool` in `value`. Within a `Result`, it can be found only if the type of the error is known.
+fn inner_bool<T>(value: &T) -> Option<bool> {
+    downcast::bool(value)
+        .or_else(|| downcast::ok_bool::<T, Error>(value))
+        .or_else(|| downcast::ok_bool::<T, Failure>(value))
+        .or_else(|| downcast::ok_bool::<T, io::Error>(value))
+        .or_else(|| downcast::ok_bool::<T, String>(value))
+        .or_else(|| downcast::ok_bool::<T, Box<dyn std::error::Error>>(value))
+        .or_else(|| downcast::ok_bool::<T, Box<dyn std::error::Error + Send + Sync>>(value))
+}
+
+/// Whether the type with this name can hold `false` or an error inside its own `Ok` or `Some`.
+fn hides_answer(name: &str) -> bool {
+    let inner = name.strip_prefix(RESULT).or_else(|| name.strip_prefix(OPTION));
+    inner.is_some_and(|it| ["bool,", "bool>", RESULT].iter().any(|start| it.starts_with(start)) || hides_answer(it))
+}
+
+/// Identifies the variant of an enum, in a way that does not depend on the enum's type parameters.
+fn variant<T>(value: &T) -> u64 {
+    let mut hasher = std::hash::DefaultHasher::new();
+    mem::discriminant(value).hash(&mut hasher);
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, PartialEq)]
+    enum Is {
+        Success,
+        NotYet,
+        Unclear,
+    }
+
+    fn is(look: impl Look) -> Is {
+        answer(look).map_or(Is::NotYet, |answer| if answer.unclear.is_some() { Is::Unclear } else { Is::Success })
+    }
+
+    fn ok<T>(value: T) -> Result<T, String> {
+        Ok(value)
+    }
+
+    #[test]
+    fn a_negative_answer_in_a_wrapper_is_no_success() {
+        let borrowed = String::from("leader");
+        let refused = || Err::<&str, _>(std::fmt::Error);
+        let negative = [is(false), is(ok(false)), is(Some(false)), is(ok(refused())), is(Some(refused()))];
+        assert_eq!(negative, [const { Is::NotYet }; 5]);
+        assert_eq!([is(ok(ok(false))), is(ok(io::Result::Ok(false))), is(ok(Some(false)))], [const { Is::NotYet }; 3]);
+        let positive =
+            [is(ok(true)), is(ok(0_u8)), is(ok(ok(&*borrowed))), is(ok(Some(0))), is(ok(ok(true))), is(ok(()))];
+        assert_eq!(positive, [const { Is::Success }; 6]);
+    }
+
+    #[test]
+    fn an_answer_that_may_be_negative_is_unclear() {
+        let foreign = Ok::<_, std::fmt::Error>(false);
+        let unclear = [is(ok(None::<u8>)), is(ok(None::<bool>)), is(ok(foreign)), is(ok(ok(ok(7))))];
+        assert_eq!(unclear, [const { Is::Unclear }; 4]);
+    }
+}

@@ -1,0 +1,142 @@
+//! An incident: anything abnormal that this library has seen in a peer, or a check that tested nothing.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use peer_base::util::mutex::Mutex;
+
+use crate::api::options::Crashes;
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::{self, Concern, Context, Facts, Printed, Verdict};
+use crate::api::warning::{Policy, Warning};
+use crate::diag::caveat::Caveat;
+use crate::diag::foreign::crashes::{Kind, Report};
+use crate::diag::leak::Leak;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Incident {
+    Exit(Arc<UnexpectedExit>),
+    Printed(Arc<PrintedCrash>),
+    Leak(Leak),
+    Caveat(Caveat),
+}
+
+/// The report of a panic, an exception or a crash in the output of a peer.
+#[derive(Debug)]
+pub(crate) struct PrintedCrash {
+    pub(crate) node: Arc<str>,
+    /// When the first line arrived.
+    pub(crate) at: Instant,
+    /// The peer's own option `crashes`.
+    crashes: Option<Crashes>,
+    /// Later lines complete it, or show that it is no crash after all.
+    pub(crate) report: Mutex<Option<Report>>,
+    /// Whether the test received this panic as the error of a call.
+    pub(crate) is_received: AtomicBool,
+    /// Whether the process died of it.
+    pub(crate) is_fatal: AtomicBool,
+}
+
+impl PrintedCrash {
+    pub(crate) fn new(node: Arc<str>, crashes: Option<Crashes>, report: Report) -> Self {
+        let (is_received, is_fatal) = Default::default();
+        Self { node, at: Instant::now(), crashes, report: Mutex::new(Some(report)), is_received, is_fatal }
+    }
+
+    pub(crate) fn report(&self) -> Option<Report> {
+        self.report.lock().clone()
+    }
+
+    fn facts(&self) -> Option<Printed> {
+        let kind = self.report.lock().as_ref().filter(|report| !report.is_follow_up())?.kind;
+        Some(Printed {
+            kind: Warning::of_report(kind),
+            is_received: self.is_received.load(Ordering::Acquire),
+            is_fatal: self.is_fatal.load(Ordering::Acquire),
+            is_rust_panic: kind == Kind::Panic,
+            crashes: self.crashes,
+        })
+    }
+}
+
+impl Incident {
+    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
+    pub(super) fn verdict(&self, is_late: bool, context: Context, policy: Policy) -> Verdict {
+        let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
+        let facts = match self {
+            Self::Exit(exit) => return exit.with_facts(Instant::now(), is_late, |end| judge(Facts::End(end))),
+            Self::Printed(printed) => printed.facts().map(Facts::Printed),
+            Self::Leak(_) => Some(Facts::Other(Warning::Leak)),
+            Self::Caveat(caveat) => caveat.standing().map(|doubt| Facts::Other(Warning::of_doubt(doubt))),
+        };
+        facts.map_or(Verdict::Asked, judge)
+    }
+
+    /// The name of the peer, unless the incident is about a check of the test.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match self {
+            Self::Exit(exit) => Some(&exit.node),
+            Self::Printed(printed) => Some(&printed.node),
+            Self::Leak(leak) => Some(&leak.node),
+            Self::Caveat(caveat) => caveat.doubt().crashed_node(),
+        }
+    }
+}
+
+/// An incident that is not silent.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
+pub(crate) struct Judged {
+    pub(crate) incident: Incident,
+    pub(crate) verdict: Verdict,
+    /// Whether it happened in a check of an exploration.
+    pub(crate) is_in_check: bool,
+}
+
+#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
+impl Judged {
+    pub(crate) fn fails(&self) -> bool {
+        matches!(self.verdict, Verdict::Fails(_))
+    }
+
+    fn concern(&self) -> Option<Concern> {
+        match self.verdict {
+            Verdict::Warns(concern) => Some(concern),
+            Verdict::Fails(concern) => concern,
+            Verdict::Asked => None,
+        }
+    }
+
+    /// The kind of warning, or `None` for a failure that no test can allow.
+    pub(crate) fn kind(&self) -> Option<Warning> {
+        self.concern().map(Concern::kind)
+    }
+}
+
+/// Formats the incident in one line.
+impl fmt::Display for Judged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_in_check {
+            f.write_str("in a check of the exploration, ")?;
+        }
+        match &self.incident {
+            Incident::Exit(exit) => exit.fmt(f)?,
+            Incident::Printed(printed) => {
+                printed.report().iter().try_for_each(|it| write!(f, "`{}` {it}", printed.node))?
+            }
+            Incident::Leak(leak) => leak.fmt(f)?,
+            Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
+        }
+        f.write_str(match self.concern() {
+            Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
+            Some(Concern::InFinalStop) => "; the stop of the other peers may have caused this",
+            Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
+            Some(Concern::Unlinked) => "; it is not linked to a test",
+            Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",
+            Some(Concern::NotAsRequested) => "; the test tried to end it in another way",
+            Some(Concern::UnusualStop | Concern::Tolerated | Concern::Other(_)) | None => "",
+        })
+    }
+}

@@ -1,0 +1,249 @@
+//! The list of a scope's incidents.
+
+#![cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use peer_base::util::mutex::Mutex;
+use tokio::sync::watch;
+
+use crate::api::incident::{Incident, Judged, PrintedCrash};
+use crate::api::unexpected_exit::UnexpectedExit;
+use crate::api::verdict::{Bond, Context, Verdict};
+use crate::api::warning::Policy;
+use crate::diag::caveat::{Caveat, Doubt};
+
+#[cfg(test)]
+mod tests;
+
+/// How many of the oldest and of the newest printed reports with the same verdict are kept. A server that catches its
+/// panics can print any number of them.
+const REPORTS: usize = 128;
+
+pub(crate) struct Incidents {
+    list: Mutex<List>,
+    added: watch::Sender<()>,
+}
+
+struct List {
+    entries: Vec<Entry>,
+    /// The number of entries at which those that no report needs are removed.
+    limit: usize,
+    policy: Policy,
+    /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
+    /// those that were already exiting, and those that were not stopped.
+    stops: Vec<(Instant, Vec<Arc<str>>)>,
+    /// The node and the source location of each panic that the test received before its report arrived.
+    early_receipts: VecDeque<(String, String)>,
+}
+
+struct Entry {
+    incident: Incident,
+    added: Instant,
+    /// The policies of the tests that shared the peer at that time.
+    policy: Policy,
+    /// For a warning of one check of an exploration, its verdict in that check.
+    in_check: Option<Verdict>,
+    /// Whether the end of a scope has dealt with it.
+    is_settled: bool,
+}
+
+impl Incidents {
+    pub(crate) fn new(policy: Policy) -> Self {
+        let (entries, stops, early_receipts) = Default::default();
+        let list = List { entries, limit: 8 * REPORTS, policy, stops, early_receipts };
+        Self { list: Mutex::new(list), added: watch::channel(()).0 }
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        self.list.lock().policy
+    }
+
+    pub(crate) fn add_policy(&self, policy: Policy) {
+        let mut list = self.list.lock();
+        list.policy = list.policy.and(policy);
+    }
+
+    pub(crate) fn add(&self, incident: Incident) {
+        self.insert(incident, None);
+    }
+
+    /// Adds a warning of one check of an exploration, whose own scope has ended.
+    #[cfg(feature = "faults")]
+    pub(crate) fn add_of_check(&self, warning: Judged) {
+        self.insert(warning.incident, Some(warning.verdict));
+    }
+
+    fn insert(&self, incident: Incident, in_check: Option<Verdict>) {
+        let mut list = self.list.lock();
+        if let Incident::Printed(printed) = &incident
+            && let Some(at) = list.early_receipts.iter().position(|(node, at)| is_panic_at(printed, node, at))
+        {
+            list.early_receipts.remove(at);
+            printed.is_received.store(true, Ordering::Release);
+        }
+        if list.entries.len() >= list.limit {
+            list.shrink();
+        }
+        let (added, policy) = (Instant::now(), Policy::default());
+        list.entries.push(Entry { incident, added, policy, in_check, is_settled: false });
+        drop(list);
+        self.added.send_replace(());
+    }
+
+    pub(crate) fn raise(&self, doubt: Doubt) -> Caveat {
+        let caveat = Caveat::new(doubt);
+        self.add(Incident::Caveat(caveat.clone()));
+        caveat
+    }
+
+    /// Records that the test has received a panic as an error. The node has printed that panic exactly once.
+    pub(crate) fn panic_received(&self, node: &str, location: &str) {
+        let mut list = self.list.lock();
+        let is_it =
+            |it: &&Arc<PrintedCrash>| !it.is_received.load(Ordering::Acquire) && is_panic_at(it, node, location);
+        if let Some(printed) = list.printed().rfind(is_it) {
+            return printed.is_received.store(true, Ordering::Release);
+        }
+        list.early_receipts.push_front((node.to_owned(), location.to_owned()));
+        list.early_receipts.truncate(REPORTS);
+    }
+
+    /// Whether the test has received a panic at `location` that the node has not printed.
+    pub(crate) fn has_received(&self, node: &str, location: &str) -> bool {
+        self.list.lock().early_receipts.iter().any(|(of, at)| of == node && at == location)
+    }
+
+    pub(crate) fn has_stopped_before(&self, time: Instant) -> bool {
+        self.list.lock().stops.iter().any(|(since, _)| *since < time)
+    }
+
+    /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
+    pub(crate) fn stop(&self, since: Instant, others: Vec<Arc<str>>) {
+        self.list.lock().stops.push((since, others));
+    }
+
+    /// Whether `exit` takes the scope down at once.
+    pub(crate) fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
+        self.list.lock().is_fatal(exit)
+    }
+
+    /// Applies `policy` also to the incidents since `since`. It is that of a test which has shared the scope's peers.
+    pub(crate) fn share(&self, since: Instant, policy: Policy) {
+        let mut list = self.list.lock();
+        let during = list.entries.iter_mut().rev().take_while(|entry| entry.added >= since);
+        during.for_each(|entry| entry.policy = entry.policy.and(policy));
+    }
+
+    /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies beside the scope's own.
+    pub(crate) fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
+        let list = self.list.lock();
+        let during = &list.entries[list.entries.partition_point(|entry| entry.added < since)..];
+        during.iter().filter_map(|entry| list.judged(entry, context, policy)).collect()
+    }
+
+    /// Returns the incidents that are not silent and that no earlier call has returned, except those for which `waits`
+    /// is true. It omits the exits that have taken the scope down, which are reported at once.
+    pub(crate) fn settle(&self, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
+        let (mut list, mut all) = (self.list.lock(), Vec::new());
+        for at in 0..list.entries.len() {
+            let judged = list.open(&list.entries[at]);
+            if !judged.as_ref().is_some_and(&waits) {
+                list.entries[at].is_settled = true;
+                all.extend(judged);
+            }
+        }
+        all
+    }
+
+    /// Returns what [`settle`](Self::settle) would return now.
+    pub(crate) fn unsettled(&self) -> Vec<Judged> {
+        let list = self.list.lock();
+        list.entries.iter().filter_map(|entry| list.open(entry)).collect()
+    }
+
+    /// Whether the scope would fail if it ended now.
+    pub(crate) fn has_failure(&self) -> bool {
+        self.unsettled().iter().any(Judged::fails)
+    }
+
+    /// Returns the exits of linked peers that a failed test should consider, in the order in which they were reported.
+    pub(crate) fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
+        let is_linked = |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
+        let exit = |entry: &Entry| match &entry.incident {
+            Incident::Exit(exit) if is_linked(exit) && !exit.is_result() && entry.in_check.is_none() => {
+                Some(Arc::clone(exit))
+            }
+            _ => None,
+        };
+        self.list.lock().entries.iter().filter_map(exit).collect()
+    }
+
+    pub(crate) fn printed(&self) -> Vec<Arc<PrintedCrash>> {
+        self.list.lock().printed().cloned().collect()
+    }
+
+    /// Returns a receiver that is notified of each new incident.
+    #[cfg(feature = "faults")]
+    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+        self.added.subscribe()
+    }
+}
+
+impl List {
+    fn printed(&self) -> impl DoubleEndedIterator<Item = &Arc<PrintedCrash>> {
+        self.entries.iter().filter_map(|entry| match &entry.incident {
+            Incident::Printed(printed) => Some(printed),
+            _ => None,
+        })
+    }
+
+    fn is_late(&self, exit: &UnexpectedExit) -> bool {
+        self.stops.iter().any(|(since, others)| exit.at > *since && !others.iter().any(|name| **name == *exit.node))
+    }
+
+    fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
+        exit.with_facts(Instant::now(), self.is_late(exit), |end| end.takes_scope_down())
+    }
+
+    fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
+        let is_late = matches!(&entry.incident, Incident::Exit(exit) if self.is_late(exit));
+        let policy = self.policy.and(entry.policy).and(policy);
+        let verdict = entry.in_check.unwrap_or_else(|| entry.incident.verdict(is_late, context, policy));
+        let judged = || Judged { incident: entry.incident.clone(), verdict, is_in_check: entry.in_check.is_some() };
+        (verdict != Verdict::Asked).then(judged)
+    }
+
+    fn open(&self, entry: &Entry) -> Option<Judged> {
+        let is_reported = entry.is_settled || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
+        if is_reported { None } else { self.judged(entry, Context::Test, Policy::default()) }
+    }
+
+    /// Removes the silent entries that cannot explain a failure, and the middle of each long series of printed reports.
+    fn shrink(&mut self) {
+        let (now, mut left, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
+        let kinds: Vec<_> = self.entries.iter().map(|entry| self.open(entry).map(|it| it.kind())).collect();
+        for (_, kind) in self.entries.iter().zip(&kinds).filter(|(it, _)| matches!(it.incident, Incident::Printed(_))) {
+            *left.entry(*kind).or_insert(0) += 1;
+        }
+        let mut kinds = kinds.into_iter();
+        self.entries.retain(|entry| match (&entry.incident, kinds.next().flatten()) {
+            (Incident::Printed(_), kind) => {
+                let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
+                number <= REPORTS || number + REPORTS > left[&kind]
+            }
+            (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),
+            (_, kind) => kind.is_some(),
+        });
+        self.limit = self.limit.max(2 * self.entries.len());
+    }
+}
+
+/// Compares only the file and the line, because some panic hooks print no column.
+fn is_panic_at(printed: &PrintedCrash, node: &str, location: &str) -> bool {
+    let is_same = |own: &String| own.split(':').take(2).eq(location.split(':').take(2));
+    *printed.node == *node && printed.report.lock().as_ref().is_some_and(|it| it.location.as_ref().is_some_and(is_same))
+}

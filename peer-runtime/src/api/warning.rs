@@ -1,0 +1,140 @@
+//! The kinds of warnings, and what a test has decided about them.
+
+use std::fmt;
+
+use peer_base::util::setting;
+
+use crate::api::options::Crashes;
+use crate::diag::caveat::Doubt;
+use crate::diag::foreign::crashes::Kind;
+
+/// A kind of warning: a line that a passing test prints. In strict mode, a warning fails its test.
+///
+/// A test expects a kind of warning with [`allow`](crate::allow), or with `#[peer_test(allow = ["panic"])]`. The
+/// attribute takes the name of the kind in lower case.
+///
+/// ```
+/// assert_eq!(peer::Warning::Panic.to_string(), "panic");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Warning {
+    /// A server exited with status 0, or a tool with another status, and the test neither requested nor read that.
+    Exit,
+    /// A peer ended in an unusual way while it was being stopped, or its stop needed SIGKILL.
+    Stop,
+    /// A peer crashed, but that does not fail the test, for example because the peer is not linked.
+    Crash,
+    /// A peer printed a panic or an exception, and survived it.
+    Panic,
+    /// A child process of a peer crashed.
+    Child,
+    /// A sanitizer reported an error.
+    Sanitizer,
+    /// A peer leaked a process, a container, a pod or a job.
+    Leak,
+    /// This library could not find out whether a peer was already crashing when the test ended it.
+    Inspection,
+    /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an answer that may mean
+    /// "not yet", such as `Ok(None)`.
+    Answer,
+    /// A history proves less than it seems to, for example because it was never checked.
+    History,
+    /// A fault never ran, or had no effect.
+    Fault,
+    /// An exploration left out crash states or files.
+    Exploration,
+    /// A restart did not copy a changed file of the option `files`.
+    Files,
+}
+
+impl Warning {
+    pub(crate) fn of_report(kind: Kind) -> Self {
+        match kind {
+            Kind::Panic | Kind::Exception => Self::Panic,
+            Kind::Sanitizer => Self::Sanitizer,
+            // The peer has survived the abort, so one of its children has printed the message.
+            Kind::Abort | Kind::Child => Self::Child,
+        }
+    }
+
+    pub(crate) fn of_doubt(doubt: &Doubt) -> Self {
+        use Doubt::*;
+        match doubt {
+            LeftLate { .. } => Self::Exit,
+            Killed { .. } => Self::Stop,
+            CrashedChild { .. } => Self::Child,
+            NotInspected { .. } => Self::Inspection,
+            UnclearAnswer { .. } => Self::Answer,
+            UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | NotRestarted(_) => Self::History,
+            FaultNotRun(_) | LaneAlone(_) | OverlapMissed { .. } | NoTraffic(_) | Overload { .. } => Self::Fault,
+            NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
+            FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
+            NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
+            FileNotCopied { .. } => Self::Files,
+        }
+    }
+
+    /// Tells the user of a strict test how to expect these kinds.
+    #[cfg(feature = "test")]
+    pub(crate) fn hint(kinds: &[Self]) -> String {
+        let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
+        let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
+        let (names, calls) = (names.join(", "), calls.join(" and "));
+        format!("strict mode forbids warnings; to expect this, add `allow = [{names}]` to the test, or call {calls}")
+    }
+
+    /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
+    #[cfg(feature = "test")]
+    pub(crate) fn is_about_pass(self) -> bool {
+        matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files)
+    }
+}
+
+/// Shows the name that the argument `allow` takes.
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// What a test or a group has decided about its incidents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Policy {
+    /// Applies to the peers that have no option `crashes` of their own.
+    pub(crate) crashes: Crashes,
+    pub(crate) is_strict: bool,
+    pub(crate) forbids_leaks: bool,
+    /// One bit for each allowed kind of warning.
+    pub(crate) allowed: u32,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { crashes: Crashes::Fail, is_strict: false, forbids_leaks: false, allowed: 0 }
+    }
+}
+
+impl Policy {
+    pub(crate) fn of_environment() -> Self {
+        Self { is_strict: setting::is_on("PEER_STRICT"), ..Self::default() }
+    }
+
+    pub(crate) fn allowing(self, kinds: &[Warning]) -> Self {
+        Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
+    }
+
+    pub(crate) fn allows(self, kind: Warning) -> bool {
+        self.allowed >> kind as u32 & 1 == 1
+    }
+
+    /// Combines two policies. What either one has set applies.
+    pub(crate) fn and(self, other: Self) -> Self {
+        Self {
+            crashes: if other.crashes == Crashes::Fail { self.crashes } else { other.crashes },
+            is_strict: self.is_strict || other.is_strict,
+            forbids_leaks: self.forbids_leaks || other.forbids_leaks,
+            allowed: self.allowed | other.allowed,
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Finds the reports of crashes, panics and exceptions in the output of a process, while that output arrives.
+//!
+//! `formats` has the table of the first lines of such reports, and `reader` follows a report over its lines.
+
+mod formats;
+mod logged_panic;
+pub(crate) mod printed_panic;
+mod reader;
+mod report;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use reader::{Found, Reader};
+pub(crate) use report::{Fate, Kind, Report};
+
+/// Whether `line` is the first line of a report.
+pub(crate) fn begins_report(line: &str) -> bool {
+    let (mut reader, mut has_begun) = (Reader::default(), false);
+    reader.read(format!("{line}\n").as_bytes(), &mut |_| has_begun = true);
+    has_begun
+}
+
+/// Whether `line`, which has no colour codes, names the source location of a Rust panic.
+#[cfg(feature = "test")]
+pub(crate) fn is_rust_panic(line: &str) -> bool {
+    logged_panic::logged(line).is_some()
+}
+
+/// Returns false if no line of `text` begins a report.
+pub(crate) fn may_have_report(text: &str) -> bool {
+    !reader::markers_in(text.as_bytes()).is_empty()
+}

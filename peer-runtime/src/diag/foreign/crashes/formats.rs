@@ -1,0 +1,172 @@
+//! The table of the lines with which runtimes and programs begin the report of a crash.
+
+use peer_base::diag::reason::Reason;
+
+use super::report::Fate::{Ends, MayEnd, Survives};
+use super::report::Kind::{Abort, Child, Exception, Panic, Sanitizer};
+use super::report::{Fate, Kind, Report};
+use super::{logged_panic, printed_panic};
+
+/// What the lines after the first one add to a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rest {
+    Nothing,
+    /// The next line is the message.
+    Message,
+    /// The next two lines are the message and the location.
+    MessageAndLocation,
+    /// Indented frames follow, outermost first, and then the message.
+    Traceback,
+    /// A line that begins with `SUMMARY: ` has the message, with the source location.
+    Summary,
+    /// The report counts only if Node.js prints its version behind it, as it does when it exits for an error.
+    NodeVersion,
+}
+
+/// A line, split at the marker of a format.
+#[derive(Clone, Copy)]
+pub(super) struct Line<'a> {
+    pub(super) whole: &'a str,
+    pub(super) before: &'a str,
+    pub(super) after: &'a str,
+}
+
+pub(super) struct Format {
+    /// Each first line of this format contains one of these texts.
+    pub(super) markers: &'static [&'static str],
+    pub(super) parse: fn(Line<'_>) -> Option<(Report, Rest)>,
+}
+
+/// The first format that accepts a line wins.
+pub(super) const FORMATS: &[Format] = &[
+    // Rust
+    Format { markers: &["panicked", "panic.file", "panic.location"], parse: rust_panic },
+    Format {
+        markers: &["' has overflowed its stack", ") has overflowed its stack"],
+        parse: |line| whole_if(line.before.starts_with("thread '"), Abort, MayEnd, line),
+    },
+    Format {
+        markers: &["fatal runtime error: ", "memory allocation of "],
+        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+    },
+    // Sanitizers
+    Format { markers: &["Sanitizer: "], parse: sanitizer },
+    Format {
+        markers: &[": runtime error: "],
+        parse: |line| whole_if(is_source_location(line.before), Sanitizer, Survives, line),
+    },
+    Format {
+        markers: &["WARNING: DATA RACE"],
+        parse: |line| whole_if(line.before.is_empty(), Sanitizer, Survives, line),
+    },
+    // glibc and libstdc++
+    Format {
+        markers: &[": Assertion `"],
+        parse: |line| whole_if(line.after.ends_with("' failed."), Abort, MayEnd, line),
+    },
+    Format {
+        markers: &[" detected ***"],
+        parse: |line| whole_if(line.before.starts_with("*** "), Abort, MayEnd, line),
+    },
+    Format {
+        markers: &["(): "],
+        parse: |line| {
+            whole_if(["free", "malloc", "realloc", "munmap_chunk"].contains(&line.before), Abort, MayEnd, line)
+        },
+    },
+    Format {
+        markers: &["double free or corruption", "terminate called "],
+        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+    },
+    // Go
+    Format {
+        markers: &["panic: ", "fatal error: ", "SIGSEGV: segmentation violation"],
+        parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line),
+    },
+    Format { markers: &["http: panic serving "], parse: |line| whole_if(true, Exception, Survives, line) },
+    // Java
+    Format {
+        markers: &["Exception in thread \""],
+        parse: |line| {
+            let fate = if line.after.starts_with("main\"") { MayEnd } else { Survives };
+            whole_if(line.before.is_empty(), Exception, fate, line)
+        },
+    },
+    Format {
+        markers: &["A fatal error has been detected by the Java Runtime"],
+        parse: |line| {
+            (line.before == "# ")
+                .then(|| (Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])), Rest::Nothing))
+        },
+    },
+    // Python
+    Format {
+        markers: &["Traceback (most recent call last):"],
+        parse: |line| line.before.is_empty().then(|| (Report::new(Exception, Survives, ""), Rest::Traceback)),
+    },
+    Format { markers: &["Fatal Python error: "], parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line) },
+    // Node.js
+    Format {
+        markers: &["Error: ", "Error [", "UnhandledPromiseRejection: "],
+        parse: |line| {
+            let is_class = line.before.chars().all(|c| c.is_ascii_alphanumeric());
+            is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::NodeVersion))
+        },
+    },
+    // Shells
+    Format {
+        markers: &["Segmentation fault", "Aborted", "Bus error", "Illegal instruction", "Floating point exception"],
+        parse: shell,
+    },
+    // PostgreSQL and redis; nginx; the `ExitStatus` of Rust
+    Format { markers: &[" terminated by signal ", " exited on signal ", "signal: "], parse: child_signal },
+];
+
+fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: Line<'_>) -> Option<(Report, Rest)> {
+    is_it.then(|| (Report::new(kind, fate, line.whole), Rest::Nothing))
+}
+
+fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
+    let fate = if whole.contains("thread 'main'") { MayEnd } else { Survives };
+    if whole.ends_with(logged_panic::COLOR_EYRE) {
+        return Some((Report::new(Panic, fate, ""), Rest::MessageAndLocation));
+    }
+    let printed = printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
+    let (location, message) = printed.or_else(|| logged_panic::logged(whole))?;
+    let report = Report { location: Some(location), ..Report::new(Panic, fate, message.unwrap_or_default()) };
+    Some((report, if message.is_some() { Rest::Nothing } else { Rest::Message }))
+}
+
+/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`.
+fn sanitizer(Line { whole, before, .. }: Line<'_>) -> Option<(Report, Rest)> {
+    let (pid, rest) = whole.strip_prefix("==").and_then(|rest| rest.split_once("==")).unwrap_or(("", whole));
+    let (level, message) = rest.split_once(": ")?;
+    let fate = match (pid.parse(), level) {
+        // A process checks for leaks when it is exiting anyway.
+        (Ok(_), "ERROR") if before.ends_with("Leak") => Survives,
+        (Ok(pid), "ERROR" | "WARNING") => Ends(pid),
+        (Err(_), "WARNING") if before.ends_with(": Thread") => Survives,
+        _ => return None,
+    };
+    Some((Report::new(Sanitizer, fate, message), Rest::Summary))
+}
+
+fn is_source_location(text: &str) -> bool {
+    let mut parts = text.rsplitn(3, ':');
+    parts.by_ref().take(2).all(|part| part.parse::<u32>().is_ok()) && parts.next().is_some_and(|it| !it.contains(": "))
+}
+
+/// dash prints only the name of the signal. bash prints the pid before it, and the command behind it.
+fn shell(line: Line<'_>) -> Option<(Report, Rest)> {
+    let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
+    let pid = line.before.strip_suffix(' ').and_then(|before| before.rsplit_once(": "));
+    let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && line.after.starts_with("  ");
+    whole_if(is_dash || is_bash, Child, Survives, line)
+}
+
+fn child_signal(line: Line<'_>) -> Option<(Report, Rest)> {
+    let (number, rest) =
+        line.after.split_at(line.after.find(|c: char| !c.is_ascii_digit()).unwrap_or(line.after.len()));
+    let is_named = !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
+    whole_if(is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(), Child, Survives, line)
+}

@@ -1,0 +1,96 @@
+//! A report of a crash that a process has printed, as data.
+
+use std::fmt;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::truncate;
+
+/// The longest message that is kept, in bytes.
+const LONGEST: usize = 300;
+/// The source file that the standard library's own follow-up panics report as their location.
+const PANICKING: &str = "core/src/panicking.rs";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Kind {
+    /// A panic in Rust.
+    Panic,
+    /// An exception, or a panic in Go.
+    Exception,
+    Sanitizer,
+    /// The message with which a runtime aborts its process.
+    Abort,
+    /// A parent's message about a child that died of a crash signal.
+    Child,
+}
+
+/// What a report says about the future of the process that printed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fate {
+    /// Processes often survive this.
+    Survives,
+    /// This usually ends the process. But the process may catch it, or a child may have printed it.
+    MayEnd,
+    /// The process with this id will end.
+    Ends(u32),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Report {
+    pub(crate) kind: Kind,
+    pub(crate) fate: Fate,
+    /// The `file:line:column` of a Rust panic.
+    pub(crate) location: Option<String>,
+    /// One line, which is empty until the process has printed it.
+    pub(crate) message: String,
+}
+
+impl Report {
+    pub(super) fn new(kind: Kind, fate: Fate, message: &str) -> Self {
+        let mut report = Self { kind, fate, location: None, message: String::new() };
+        report.set_message(message);
+        report
+    }
+
+    pub(super) fn set_message(&mut self, message: &str) {
+        truncate::start(message.trim(), LONGEST).clone_into(&mut self.message);
+    }
+
+    /// Whether this is only the standard library's notice that the previous panic cannot unwind.
+    pub(crate) fn is_follow_up(&self) -> bool {
+        self.location.as_ref().is_some_and(|location| location.contains(PANICKING))
+            && (self.message.is_empty() || peer_node::diag::panic::ABORTING.contains(&&*self.message))
+    }
+
+    /// Whether a process that dies of this crash ends with `exit`.
+    pub(crate) fn explains(&self, exit: &Reason) -> bool {
+        let is_abort = *exit == Reason::Killed(rustix::process::Signal::ABORT.as_raw());
+        // A shell reports the signal of its last command as 128 plus the signal's number.
+        let is_crash = exit.is_crash_signal()
+            || matches!(exit, Reason::Exited(status @ 129..) if Reason::Killed(status - 128).is_crash_signal());
+        match self.kind {
+            Kind::Panic => is_abort || *exit == Reason::Exited(101),
+            Kind::Exception | Kind::Sanitizer if self.fate == Fate::Survives => false,
+            Kind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
+            Kind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
+            Kind::Abort | Kind::Child => is_crash,
+        }
+    }
+
+    /// A key that is equal for repetitions of one report, even if they differ in numbers such as ports or addresses.
+    pub(crate) fn site(&self) -> String {
+        self.location.clone().unwrap_or_else(|| self.message.replace(|c: char| c.is_ascii_digit(), ""))
+    }
+}
+
+/// Formats the report in one line, which follows the name of the peer.
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let message = &self.message;
+        match (self.kind, &self.location) {
+            (_, Some(location)) => write!(f, "panicked at {location}: {message}"),
+            (Kind::Panic | Kind::Exception, None) => write!(f, "printed an exception: {message}"),
+            (Kind::Sanitizer, None) => write!(f, "printed a sanitizer's report: {message}"),
+            (Kind::Abort | Kind::Child, None) => write!(f, "printed that a process has crashed: {message}"),
+        }
+    }
+}

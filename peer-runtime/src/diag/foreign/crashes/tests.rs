@@ -1,0 +1,129 @@
+use peer_base::diag::reason::Reason;
+
+use super::Fate::{Ends, MayEnd, Survives};
+use super::Kind::{Abort, Child, Exception, Panic, Sanitizer};
+use super::*;
+
+fn read_in_pieces(text: &str, size: usize) -> Vec<Report> {
+    let (mut reader, mut reports) = (Reader::default(), Vec::new());
+    let mut found = |found| match found {
+        Found::New(report) => reports.push(report),
+        Found::Revised(report) => *reports.last_mut().unwrap() = report,
+        Found::Withdrawn => drop(reports.pop()),
+    };
+    text.as_bytes().chunks(size).for_each(|piece| reader.read(piece, &mut found));
+    reader.finish(&mut found);
+    reports
+}
+
+#[track_caller]
+fn read(text: &str) -> Vec<Report> {
+    let whole = read_in_pieces(text, usize::MAX);
+    [1, 7, 50].into_iter().for_each(|size| assert_eq!(read_in_pieces(text, size), whole, "in pieces of {size}"));
+    whole
+}
+
+const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\n    #0 0x55 in main a.c:5\n";
+const ASAN_SUMMARY: &str = "SUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes:\n";
+
+#[test]
+fn each_format_gives_one_report() {
+    let python =
+        |frame| format!("Traceback (most recent call last):\n  File \"kv.py\", line 2, in {frame}\n    vote()\n");
+    let chain = "KeyError: 1\n\nDuring handling of the above exception, another exception occurred:\n\n";
+    let rows = [
+        ("thread 'main' (7) panicked at src/kv.rs:3:4:\nno quorum\nof 5".to_owned(), Panic, MayEnd, "no quorum"),
+        ("\nthread 'kv' panicked at src/kv.rs:3:4:\r\nTypeError: x\r\n".into(), Panic, Survives, "TypeError: x"),
+        (
+            "thread 'kv' (7) has overflowed its stack\nfatal runtime error: stack overflow".into(),
+            Abort,
+            MayEnd,
+            "its stack",
+        ),
+        (ASAN.into(), Sanitizer, Ends(7), "AddressSanitizer: heap-use-after-free on address 0x60"),
+        (format!("{ASAN}{ASAN_SUMMARY}"), Sanitizer, MayEnd, "a.c:5 in main"),
+        (format!("{ASAN}{ASAN_SUMMARY}==7==ABORTING"), Sanitizer, Ends(7), "a.c:5 in main"),
+        ("==7==ERROR: LeakSanitizer: detected memory leaks".into(), Sanitizer, Survives, "leaks"),
+        (
+            "WARNING: ThreadSanitizer: data race (pid=7)\n\nSUMMARY: ThreadSanitizer: data race a.c:5".into(),
+            Sanitizer,
+            Survives,
+            "a.c:5",
+        ),
+        ("a.c:5:171: runtime error: signed integer overflow".into(), Sanitizer, Survives, "overflow"),
+        ("kv: a.c:5: main: Assertion `c==7' failed.".into(), Abort, MayEnd, "failed."),
+        ("free(): double free detected in tcache 2".into(), Abort, MayEnd, "tcache 2"),
+        ("*** stack smashing detected ***: terminated".into(), Abort, MayEnd, "terminated"),
+        ("panic: runtime error: index out of range\n\ngoroutine 1 [running]:".into(), Exception, MayEnd, "range"),
+        ("2026/12/29 14:00:00 http: panic serving 127.0.0.1:4: no quorum".into(), Exception, Survives, "quorum"),
+        ("Exception in thread \"main\" java.lang.Error: x\n\tat Kv.main(Kv.java:3)".into(), Exception, MayEnd, "x"),
+        ("Exception in thread \"kv\" java.lang.Error: x".into(), Exception, Survives, "x"),
+        ("#\n# A fatal error has been detected by the Java Runtime Environment:".into(), Abort, MayEnd, "Environment"),
+        (python("<module>") + "KeyError: 1\n", Exception, MayEnd, "KeyError: 1"),
+        (python("_bootstrap_inner") + "KeyError: 1\n", Exception, Survives, "KeyError: 1"),
+        (python("serve") + chain + &python("<module>") + "OSError: 2", Exception, MayEnd, "OSError: 2"),
+        ("^\n\nTypeError: x is null\n    at kv.js:1:3\n\nNode.js v20.20.2".into(), Exception, MayEnd, "x is null"),
+        ("Segmentation fault (core dumped)".into(), Child, Survives, "dumped)"),
+        ("run.sh: line 3:  927 Aborted                 ./kv".into(), Child, Survives, "./kv"),
+        (
+            "LOG:  server process (PID 7) was terminated by signal 11: Segmentation fault".into(),
+            Child,
+            Survives,
+            "fault",
+        ),
+        ("worker 3 ended: signal: 11 (SIGSEGV)".into(), Child, Survives, "(SIGSEGV)"),
+    ];
+    for (text, kind, fate, end) in rows {
+        let reports = read(&format!("up\n{text}"));
+        let is_it = |it: &Report| (it.kind, it.fate) == (kind, fate) && it.message.ends_with(end);
+        assert!(matches!(&reports[..], [report] if is_it(report)), "{text}\n{reports:?}");
+    }
+}
+
+#[test]
+fn common_panic_hooks_are_understood() {
+    for text in [
+        "ERROR kv: panicked at src/kv.rs:3:5:\nno quorum",
+        r#"{"level":"ERROR","fields":{"message":"panicked at src/kv.rs:3:5:\nno quorum"},"target":"kv"}"#,
+        "ERROR panic: thread 'main' panicked at 'no quorum': src/kv.rs:3",
+        r#"ERROR A panic occurred panic.payload="no quorum" panic.location="src/kv.rs:3:5""#,
+        r#"{"message":"no quorum","panic.file":"src/kv.rs","panic.line":3}"#,
+        "\x1b[31mThe application panicked (crashed).\x1b[0m\nMessage:  no quorum\nLocation: src/kv.rs:3",
+        "ERROR kv: panicked at src/kv.rs:3:5:\nno quorum\nthread 'kv' panicked at src/kv.rs:3:5:\nno quorum",
+    ] {
+        let found: Vec<_> = read(text).iter().map(|report| report.to_string().replace(":3:5", ":3")).collect();
+        assert_eq!(found, ["panicked at src/kv.rs:3: no quorum"], "{text}");
+    }
+}
+
+#[test]
+fn the_output_of_a_healthy_server_has_no_report() {
+    for text in [
+        "src/kv.rs:3: replica 2 panicked",
+        "2 panicked at noon, see src/kv.rs:3",
+        "Error: connection refused\n    at retry (kv.js:1:3)\nretrying",
+        "Node.js v20.20.2\nlistening",
+        "Aborted transaction 7\nstatus: 3 Aborted, 4 committed\n[Warning] Aborted connection 4 to db",
+        "LOG:  server process (PID 7) was terminated by signal 15: Terminated",
+        "received signal: 6 peers left\nworker 3 ended: signal: 9 (SIGKILL)",
+        "ERROR: query 7: runtime error: division by zero",
+        "WARNING: InputSanitizer: removed a tag",
+        "kv.c:1:10: fatal error: raft.h: No such file or directory",
+        "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\nKeyboardInterrupt",
+    ] {
+        assert_eq!(read(text), [], "{text}");
+    }
+}
+
+#[test]
+fn a_report_explains_only_its_own_exit() {
+    let explained = |text| {
+        let exits =
+            [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6), Reason::Killed(11), Reason::Exited(139)];
+        exits.map(|exit| u8::from(read(text)[0].explains(&exit)))
+    };
+    assert_eq!(explained("thread 'kv' panicked at src/kv.rs:3:4:"), [0, 1, 1, 0, 0]);
+    assert_eq!(explained("Exception in thread \"main\" x"), [1, 0, 1, 0, 0]);
+    assert_eq!(explained("Exception in thread \"kv\" x"), [0; 5]);
+    assert_eq!(explained("Segmentation fault"), [0, 0, 1, 1, 1]);
+}

@@ -1,0 +1,186 @@
+//! Turns the crash reports in the output of one process into incidents, and knows whether they announce its end.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::LOOK_AT_CRASH;
+
+use super::journal::Source;
+use crate::api::incident::PrintedCrash;
+use crate::api::options::Crashes;
+use crate::diag::foreign::crashes::{Fate, Found, Kind, Reader, Report};
+
+/// How many distinct reports of one process can delay a request.
+const SITES: usize = 64;
+
+pub(super) struct Announcements {
+    node: Arc<str>,
+    pid: u32,
+    crashes: Option<Crashes>,
+    /// The reader of each of the two output streams, with the report that it has found last.
+    streams: [(Reader, Option<Arc<PrintedCrash>>); 2],
+    /// Whether the origin has requested the end of the process.
+    is_asked: bool,
+    /// The newest report, and whether it came before that request.
+    newest: Option<(Arc<PrintedCrash>, bool)>,
+    /// Whether the node began to halt before that request.
+    has_halted: bool,
+    /// The sites of the earlier reports. The process has survived those, so they announce nothing.
+    survived: HashSet<String>,
+    /// When the process last printed a report with a new site.
+    reported: Option<Instant>,
+    /// When the process last announced that it may end.
+    may_end: Option<Instant>,
+}
+
+impl Announcements {
+    pub(super) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
+        let (streams, is_asked, newest, has_halted, survived, reported, may_end) = Default::default();
+        Self { node, pid, crashes, streams, is_asked, newest, has_halted, survived, reported, may_end }
+    }
+
+    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun.
+    pub(super) fn read(&mut self, source: Source, bytes: &[u8]) -> Vec<Arc<PrintedCrash>> {
+        let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
+        match bytes {
+            [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
+            _ => self.streams[stream].0.read(bytes, &mut |found| all.push(found)),
+        }
+        for found in all {
+            match (found, self.streams[stream].1.clone()) {
+                (Found::New(report), _) => {
+                    let printed = self.begin(report);
+                    begun.push(Arc::clone(self.streams[stream].1.insert(printed)));
+                }
+                (Found::Revised(report), Some(printed)) => {
+                    self.note(&report, printed.at);
+                    *printed.report.lock() = Some(report);
+                }
+                (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
+                (_, None) => {}
+            }
+        }
+        begun
+    }
+
+    fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
+        let printed = Arc::new(PrintedCrash::new(Arc::clone(&self.node), self.crashes, report.clone()));
+        if !report.is_follow_up() {
+            let previous = self.newest.replace((Arc::clone(&printed), !self.is_asked));
+            let site = previous.and_then(|(previous, _)| previous.report()).map(|previous| previous.site());
+            self.survived.extend(site.filter(|_| self.survived.len() < SITES));
+        }
+        self.note(&report, printed.at);
+        printed
+    }
+
+    fn note(&mut self, report: &Report, at: Instant) {
+        // The site of a traceback is known only with its last line.
+        let has_site = report.location.is_some() || !report.message.is_empty();
+        let is_new = self.survived.len() < SITES && !self.survived.contains(&report.site());
+        if is_new || report.is_follow_up() {
+            self.reported = Some(at);
+            self.may_end = self.may_end.max((has_site && report.fate != Fate::Survives).then_some(at));
+        }
+    }
+
+    /// Records that the node has begun to call `exit`.
+    pub(super) fn halt(&mut self) {
+        if !self.is_asked {
+            (self.has_halted, self.may_end) = (true, Some(Instant::now()));
+        }
+    }
+
+    /// Records that the origin requests the end of the process. What the process prints from now on may follow from
+    /// that request.
+    pub(super) fn ask_to_end(&mut self) {
+        self.is_asked = true;
+    }
+
+    /// Whether the process has recently announced that it may end.
+    pub(super) fn may_end(&self) -> bool {
+        is_recent(self.may_end)
+    }
+
+    /// Whether the process has recently begun a report. It may still be printing it, and abort afterwards.
+    pub(super) fn has_reported(&self) -> bool {
+        is_recent(self.reported)
+    }
+
+    /// Returns the report of the crash of which the process has died with `exit`.
+    pub(super) fn fatal(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
+        let (printed, _) = self.newest.as_ref().filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
+        Some((printed, printed.report().filter(|report| report.explains(exit) || self.is_doomed_by(report))?))
+    }
+
+    /// Whether the process announced the end with `exit` before the origin requested one.
+    pub(super) fn announce(&self, exit: &Reason) -> bool {
+        let is_before_request = self.newest.as_ref().is_some_and(|(_, is_before)| *is_before);
+        let is_cause = |(printed, report): (&Arc<PrintedCrash>, Report)| {
+            report.kind != Kind::Child && is_recent(Some(printed.at)) || self.is_doomed_by(&report)
+        };
+        self.has_halted || is_before_request && self.fatal(exit).is_some_and(is_cause)
+    }
+
+    fn is_doomed_by(&self, report: &Report) -> bool {
+        report.fate == Fate::Ends(self.pid)
+    }
+}
+
+fn is_recent(time: Option<Instant>) -> bool {
+    time.is_some_and(|time| time.elapsed() < LOOK_AT_CRASH)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PANICKED: Reason = Reason::Exited(101);
+    const MAIN: &str = "thread 'main' panicked at src/kv.rs:3:4:\nno quorum\n";
+
+    fn after(text: &str) -> Announcements {
+        let mut announcements = Announcements::new("kv".into(), 7, None);
+        announcements.read(Source::Console, text.as_bytes());
+        announcements
+    }
+
+    #[test]
+    fn only_a_report_before_the_request_announces_the_end() {
+        let mut early = after(MAIN);
+        early.ask_to_end();
+        assert!(early.announce(&PANICKED) && !early.announce(&Reason::Killed(15)));
+        let mut late = after("");
+        late.ask_to_end();
+        late.read(Source::Stderr, MAIN.as_bytes());
+        late.halt();
+        assert!(!late.announce(&PANICKED) && late.fatal(&PANICKED).is_some());
+    }
+
+    #[test]
+    fn a_certain_death_is_announced_whatever_ends_the_process() {
+        let killed = |text| after(text).announce(&Reason::Killed(9));
+        assert!(killed("==7==ERROR: AddressSanitizer: SEGV\n"));
+        assert!(!killed("==8==ERROR: AddressSanitizer: SEGV\n"), "a child has printed it");
+    }
+
+    #[test]
+    fn a_site_that_the_process_has_survived_delays_no_request() {
+        let mut announcements = after(MAIN);
+        assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
+        (announcements.may_end, announcements.reported) = (None, None);
+        assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).len(), 1);
+        assert!(!announcements.may_end() && !announcements.has_reported());
+    }
+
+    #[test]
+    fn the_notice_of_an_abort_leaves_the_panic_as_the_cause() {
+        let notice =
+            "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
+        let announcements = after(&(MAIN.replace("main", "kv") + notice));
+        assert!(announcements.may_end());
+        assert_eq!(announcements.fatal(&Reason::Killed(6)).unwrap().1.message, "no quorum");
+    }
+}

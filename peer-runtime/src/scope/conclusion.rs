@@ -1,0 +1,83 @@
+//! The one function that ends a scope and judges its incidents, whoever owns the scope.
+
+use std::pin::Pin;
+
+use peer_base::util::io_thread;
+use peer_node::diag::error::Error;
+
+use super::handle::Scope;
+use super::survivors;
+use crate::api::incident::Judged;
+use crate::api::options::Crashes;
+use crate::api::verdict::{Context, Verdict};
+use crate::api::warning::Policy;
+
+/// Why a scope ends.
+pub(crate) enum Occasion<'a> {
+    /// Its test or group has ended, for the reason `why`. The linked peers stop, and are killed once `too_late`
+    /// completes.
+    OwnerEnded { why: &'a str, too_late: Pin<Box<dyn Future<Output = ()> + Send + 'a>> },
+    /// An executable with tests is exiting. All peers stop, including those that have outlived their test.
+    RunEnded,
+    /// The process is exiting, and leaves the peers to the keeper.
+    Exit,
+}
+
+impl<'a> Occasion<'a> {
+    pub(crate) fn without_deadline(why: &'a str) -> Self {
+        Self::OwnerEnded { why, too_late: Box::pin(std::future::pending()) }
+    }
+}
+
+/// The result of a scope.
+#[derive(Default)]
+pub(crate) struct Conclusion {
+    /// The failures and the warnings, oldest first.
+    pub(crate) incidents: Vec<Judged>,
+    /// What the peers of the enclosing groups did during the scope. Those groups report it when they end.
+    pub(crate) of_groups: Vec<Judged>,
+    /// Set if the switch of the scope's network was lost.
+    pub(crate) lost_network: Option<Error>,
+}
+
+impl Scope {
+    /// Ends the scope, and returns each incident that the test did not ask for. It blocks the calling thread.
+    pub(crate) fn conclude(&self, occasion: Occasion<'_>) -> Conclusion {
+        let mut conclusion = Conclusion::default();
+        let Occasion::OwnerEnded { why, too_late } = occasion else {
+            match occasion {
+                Occasion::RunEnded => io_thread::handle().block_on(self.stop_survivors()),
+                _ => io_thread::handle().block_on(self.finish_crashes()),
+            }
+            return Conclusion { incidents: self.incidents().settle(|_| false), ..conclusion };
+        };
+        match self.network().report(false) {
+            Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(self.incidents().raise(doubt))),
+            Err(error) => conclusion.lost_network = Some(error),
+        }
+        io_thread::handle().block_on(self.end_before(why, too_late));
+        self.share_policy();
+        for group in self.outer() {
+            conclusion.of_groups.extend(group.incidents().judged(self.since(), Context::Test, Policy::default()));
+        }
+        // Another test may still read the end of a peer that outlives this scope, or allow its warning.
+        let needed = self.needed_peers();
+        let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
+        conclusion.incidents = self.incidents().settle(|it| it.verdict != Verdict::Fails(None) && is_of_needed(it));
+        conclusion
+    }
+
+    /// Applies what the test has decided also to what the peers that it shares did meanwhile.
+    fn share_policy(&self) {
+        let own = self.incidents().policy();
+        let allowed = Policy { allowed: own.allowed, ..Policy::default() };
+        let crashes = if own.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
+        for group in self.outer() {
+            group.incidents().share(self.since(), Policy { crashes, is_strict: own.is_strict, ..allowed });
+        }
+        // The test may have nothing to do with these peers, so it must neither hide their crashes nor make them strict.
+        for other in survivors::remaining_scopes().iter().filter(|_| own.allowed != 0) {
+            other.incidents().share(self.since(), allowed);
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! A negative answer is no success, for `eventually` and for `Ready::Check`.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use peer::prelude::*;
+use support::{DEADLINE, SHORT, driven, run, says, shell};
+
+#[remote]
+fn is_leader() -> bool {
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+    CALLS.fetch_add(1, Ordering::Relaxed) % 3 == 2
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn eventually_waits_for_a_call_to_return_true(nodes: Nodes) -> peer::Result {
+    assert!(eventually(DEADLINE, || nodes[0].call(is_leader, ())).await?);
+    assert!(eventually(DEADLINE, || tokio::time::timeout(DEADLINE, nodes[0].call(is_leader, ()))).await??);
+    let never = eventually(SHORT, async || Ok::<_, String>(Err::<(), _>("refused"))).await;
+    says(never.unwrap_err(), &["no success within"]);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_check_with_a_time_limit_waits_for_its_inner_result() -> peer::Result {
+    let file = priv_dir()?.join("up");
+    let options = shell("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
+    let check = async move || tokio::time::timeout(DEADLINE, async { std::fs::metadata(&file) }).await;
+    ct_peer!(options.ready(Ready::Check(check))).await?;
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn nothing_found() -> peer::Result {
+    assert_eq!(eventually(DEADLINE, async || Ok::<_, String>(None::<u8>)).await?, None);
+    let file = priv_dir()?.join("up");
+    let options = shell("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
+    ct_peer!(options.ready(Ready::Check(async move || std::fs::metadata(&file).map(|_| None::<u8>)))).await?;
+    Ok(())
+}
+
+#[peer_test]
+fn none_inside_ok_ends_the_wait_with_a_warning() {
+    let text = run(&mut driven!("nothing_found")).passed().text();
+    says(&text, &["`eventually` at tests/incidents/answers.rs", "`Ready::Check`, the closure at"]);
+    assert_eq!(text.matches("accepted `Ok(None)`").count(), 2, "{text}");
+}

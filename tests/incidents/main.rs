@@ -1,0 +1,14 @@
+//! Every incident fails its test or is a warning, in each kind of scope, and a healthy server causes none.
+//!
+//! `matrix` takes its expectations from the first table of `docs/src/crashes.md`. `tests/verdicts` covers the second one.
+#![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
+
+mod answers;
+mod book;
+mod faults;
+mod healthy;
+mod matrix;
+mod scenario;
+mod scopes;
+mod servers;
+mod strict;
