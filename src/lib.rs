@@ -218,6 +218,9 @@ macro_rules! ct_peer_name {
 /// A test's own limit takes precedence, followed by the limit of its innermost group, and then this default. If none is
 /// set, the limit is 60 s. `PEER_TIMETRAP_FACTOR` multiplies all limits.
 ///
+/// # Warnings
+/// `peer::main!(strict)` makes a [`Warning`] fail its test. `allow = ["panic"]` names the kinds that all tests expect.
+///
 /// # Panics and output
 /// The report of a failed test shows each panic of the test's threads, with its message and source location. With
 /// `RUST_BACKTRACE=1`, it also shows the backtrace. With `--nocapture`, panics are also printed as they happen.

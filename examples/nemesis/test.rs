@@ -11,7 +11,7 @@ fn arguments(node: &peer::Member) -> Vec<String> {
     ["serve".to_owned(), node.rank().to_string(), address(node, "client")].into_iter().chain(members).collect()
 }
 
-#[peer_test(nodes = 3, disks, program = |_| std::env::var("STORE")?,
+#[peer_test(nodes = 3, disks, strict, program = |_| std::env::var("STORE")?,
     ports = ["client", "raft"], args = |node| arguments(node), ready = Ready::Line("listening"),
     env = [("RAFT_BUG", "no_fsync")])]
 #[ignore = "it fails, because of the planted bug"]

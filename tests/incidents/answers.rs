@@ -3,7 +3,9 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, driven, run, says, shell};
+use support::{DEADLINE, SHORT, driven, run, says};
+
+use crate::servers::sh;
 
 #[remote]
 fn is_leader() -> bool {
@@ -23,7 +25,7 @@ async fn eventually_waits_for_a_call_to_return_true(nodes: Nodes) -> peer::Resul
 #[peer_test(strict)]
 async fn a_check_with_a_time_limit_waits_for_its_inner_result() -> peer::Result {
     let file = priv_dir()?.join("up");
-    let options = shell("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
+    let options = sh("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
     let check = async move || tokio::time::timeout(DEADLINE, async { std::fs::metadata(&file) }).await;
     ct_peer!(options.ready(Ready::Check(check))).await?;
     Ok(())
@@ -34,7 +36,7 @@ async fn a_check_with_a_time_limit_waits_for_its_inner_result() -> peer::Result 
 async fn nothing_found() -> peer::Result {
     assert_eq!(eventually(DEADLINE, async || Ok::<_, String>(None::<u8>)).await?, None);
     let file = priv_dir()?.join("up");
-    let options = shell("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
+    let options = sh("touch \"$UP\"; exec sleep 1000").env([("UP", file.to_str().unwrap())]);
     ct_peer!(options.ready(Ready::Check(async move || std::fs::metadata(&file).map(|_| None::<u8>)))).await?;
     Ok(())
 }

@@ -65,7 +65,7 @@ fn the_book_and_the_attribute_know_every_kind_of_warning() {
     let kinds = names("peer-runtime/src/api/warning.rs", "pub enum Warning {", "}");
     assert_eq!(names("peer-macros/src/argument_values.rs", "const WARNINGS: [&str; ", ";"), kinds);
     let page = page();
-    let cells = page.lines().filter_map(|row| row.strip_suffix("` |")?.rsplit_once("| `"));
+    let cells = page.lines().filter_map(|row| row.strip_suffix("` |")?.rsplit_once(" | `"));
     let in_book: BTreeSet<_> = cells.map(|(_, kind)| kind.to_owned()).collect();
     assert_eq!(in_book, kinds);
 }

@@ -6,8 +6,9 @@ use std::future::{pending, ready};
 use peer::history::{History, Lists, Registers, Step, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, driven, run, says, shell};
+use support::{DEADLINE, SHORT, driven, run, says};
 
+use crate::servers::sh;
 use crate::strict::{is_silent, panic_in_background};
 
 fn playing<'a>(nodes: &[Peer], steps: &str) -> Nemesis<'a> {
@@ -40,9 +41,7 @@ fn a_strict_nemesis_stops_at_the_first_panic() {
 #[peer_test(crashes = "ignore")]
 async fn a_node_that_leaves_must_not_crash() -> peer::Result {
     let node = ct_peer!(
-        shell("trap 'kill -SEGV $$' HUP; echo up; while :; do read -r _; done")
-            .input(Input::Fed)
-            .ready(Ready::Line("up"))
+        sh("trap 'kill -SEGV $$' HUP; echo up; while :; do read -r _; done").input(Input::Fed).ready(Ready::Line("up"))
     )
     .await?;
     let leave = Fault::custom("leave", async |node| Ok(node.signal(Signal::Hup)?), async |_| Ok(())).stops_node();

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use peer::prelude::*;
 use support::installed::installed;
-use support::{Folder, children, driven, run, signal, variable};
+use support::{DEADLINE, Folder, children, driven, run, signal, variable};
 
 use crate::{book, scenario, servers};
 
@@ -90,6 +90,9 @@ fn python() {
         ("e RuntimeError: no", "RuntimeError: no quorum", [ANNOUNCED; 4]),
         // A kill does not wait for a busy process, so it may come before the announcement.
         ("d", "RuntimeError: no quorum", [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
+        ("m", "exit status 1", [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
+        // At the end of the test, this is a warning or a failure, depending on when the process exits.
+        ("q", "exit status 3", [CRASH, CRASH, "", ""]),
         ("t", "RuntimeError: no quorum", [SURVIVED; 4]),
     ];
     check("program", &servers::python(), &cases);
@@ -148,7 +151,7 @@ fn backend() {
         |pid: &u32| std::fs::read_to_string(format!("/proc/{pid}/cmdline")).is_ok_and(|it| it.contains("checkpointer"));
     signal("SEGV", children(server.os_pid().unwrap()).into_iter().find(is_checkpointer).unwrap());
     let is_back = || server.output().iter().filter(|line| line.text().contains("ready to accept")).count() == 2;
-    peer::block_on(support::until("the recovery", async || is_back()));
+    peer::block_on(eventually(DEADLINE, async || is_back())).unwrap();
     scenario::request(&server);
 }
 

@@ -7,7 +7,7 @@ use std::net::{Ipv4Addr, TcpListener};
 
 use peer::prelude::*;
 use peer::{Start, block_on};
-use support::{DEADLINE, until, variable};
+use support::{DEADLINE, variable};
 
 /// Plays the scenario with a peer that `start` starts from the options `server`.
 pub(crate) fn play(server: StartOptions, start: fn(StartOptions) -> Start) -> Peer {
@@ -27,7 +27,7 @@ pub(crate) fn play(server: StartOptions, start: fn(StartOptions) -> Start) -> Pe
         block_on(peer.wait_for_line(announcement).timeout(DEADLINE)).unwrap();
     }
     if way == "0" {
-        block_on(until("the exit", async || format!("{peer:?}").contains("Down(")));
+        block_on(eventually(DEADLINE, async || format!("{peer:?}").contains("Down("))).unwrap();
     }
     request(&peer);
     peer

@@ -50,6 +50,10 @@ pub(crate) fn needs_sanitizer(sanitizer: &str) {
     }
 }
 
+pub(crate) fn sh(script: &str) -> StartOptions {
+    StartOptions::new().program(("sh", ["-c", script]))
+}
+
 pub(crate) fn python() -> Vec<PathBuf> {
     vec![installed("python3", "python3"), source("victim.py")]
 }

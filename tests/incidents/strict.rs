@@ -5,7 +5,9 @@ use std::fs::File;
 use peer::Warning;
 use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use support::{Ran, driven, run, says, shell, until};
+use support::{Ran, driven, run, says, until};
+
+use crate::servers::sh;
 
 #[remote]
 pub(crate) fn panic_in_background() {
@@ -93,13 +95,13 @@ fn an_allowed_warning_is_silent() {
 #[peer_test(nodes = 1, strict)]
 async fn what_the_test_has_read_is_no_warning(nodes: Nodes) -> peer::Result {
     assert!(nodes[0].call(panic_in_call, ()).await.unwrap_err().is_panic());
-    assert!(ct_peer!(shell("echo no such option; exit 2").ready(Ready::Line("up"))).await.is_err());
-    assert_eq!(ct_peer!(shell("kill -SEGV $$")).await?.gone().await, Reason::Killed(11));
+    assert!(ct_peer!(sh("echo no such option; exit 2").ready(Ready::Line("up"))).await.is_err());
+    assert_eq!(ct_peer!(sh("kill -SEGV $$")).await?.gone().await, Reason::Killed(11));
     Ok(())
 }
 
 async fn crashed() -> peer::Result<Peer> {
-    let server = ct_peer!(shell("kill -SEGV $$")).await?;
+    let server = ct_peer!(sh("kill -SEGV $$")).await?;
     until("the crash", async || format!("{server:?}").contains("Down(")).await;
     Ok(server)
 }
@@ -107,15 +109,15 @@ async fn crashed() -> peer::Result<Peer> {
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
 async fn unexpected_ends(nodes: Nodes) -> peer::Result {
-    assert!(ct_peer!(shell("kill -BUS $$").ready(Ready::Line("up"))).await.is_err());
+    assert!(ct_peer!(sh("kill -BUS $$").ready(Ready::Line("up"))).await.is_err());
     let killed = crashed().await?;
     let _ = killed.kill().await;
     killed.gone().await;
     let restarted = crashed().await?;
     if restarted.state() != PeerState::Running {
-        restarted.restart_with(shell("exec sleep 1000")).await?;
+        restarted.restart_with(sh("exec sleep 1000")).await?;
     }
-    let tool = ct_peer!(shell("echo up; exit 4")).await?;
+    let tool = ct_peer!(sh("echo up; exit 4")).await?;
     tool.wait_for_line("up").await?;
     until("the exit", async || format!("{tool:?}").contains("Down(")).await;
     nodes[0].call(panic_in_background, ()).await?;
@@ -135,7 +137,7 @@ fn an_end_that_the_test_did_not_really_expect_is_a_warning() {
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn without_descriptors() -> peer::Result {
-    let server = ct_peer!(shell("exec sleep 1000")).await?;
+    let server = ct_peer!(sh("exec sleep 1000")).await?;
     let enough = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: Some(200), ..enough })?;
     let files: Vec<_> = std::iter::from_fn(|| File::open("/dev/null").ok()).collect();
@@ -151,6 +153,6 @@ fn a_look_that_failed_is_a_warning() {
 
 #[peer_test]
 async fn a_line_of_a_program_is_never_taken_for_a_note() {
-    let start = ct_peer!(shell("echo up; echo '[peer] ERROR cannot open the log'; exit 3").ready(Ready::Line("never")));
+    let start = ct_peer!(sh("echo up; echo '[peer] ERROR cannot open the log'; exit 3").ready(Ready::Line("never")));
     says(start.await.unwrap_err(), &["exit status 3: [peer] ERROR cannot open the log"]);
 }

@@ -59,6 +59,12 @@ impl Reason {
     pub fn is_crash_signal(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_crash_signal(*signal))
     }
+
+    /// Whether this is a crash signal, or the status with which a shell reports one: 128 plus the signal's number.
+    #[doc(hidden)]
+    pub fn shows_crash_signal(&self) -> bool {
+        self.is_crash_signal() || matches!(self, Self::Exited(status @ 129..) if os::is_crash_signal(status - 128))
+    }
 }
 
 impl fmt::Display for Reason {

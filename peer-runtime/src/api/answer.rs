@@ -54,10 +54,12 @@ fn inner_bool<T>(value: &T) -> Option<bool> {
         .or_else(|| downcast::ok_bool::<T, Box<dyn std::error::Error + Send + Sync>>(value))
 }
 
-/// Whether the type with this name can hold `false` or an error inside its own `Ok` or `Some`.
+/// Whether the type with this name can hold `false`, `None` or an error inside its own `Ok` or `Some`.
 fn hides_answer(name: &str) -> bool {
     let inner = name.strip_prefix(RESULT).or_else(|| name.strip_prefix(OPTION));
-    inner.is_some_and(|it| ["bool,", "bool>", RESULT].iter().any(|start| it.starts_with(start)) || hides_answer(it))
+    inner.is_some_and(|it| {
+        ["bool,", "bool>", RESULT, OPTION].iter().any(|start| it.starts_with(start)) || hides_answer(it)
+    })
 }
 
 /// Identifies the variant of an enum, in a way that does not depend on the enum's type parameters.
@@ -101,7 +103,8 @@ mod tests {
     #[test]
     fn an_answer_that_may_be_negative_is_unclear() {
         let foreign = Ok::<_, std::fmt::Error>(false);
-        let unclear = [is(ok(None::<u8>)), is(ok(None::<bool>)), is(ok(foreign)), is(ok(ok(ok(7))))];
-        assert_eq!(unclear, [const { Is::Unclear }; 4]);
+        let unclear =
+            [is(ok(None::<u8>)), is(ok(None::<bool>)), is(ok(foreign)), is(ok(ok(ok(7)))), is(ok(ok(None::<u8>)))];
+        assert_eq!(unclear, [const { Is::Unclear }; 5]);
     }
 }

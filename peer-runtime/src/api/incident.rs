@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 
 use crate::api::options::Crashes;
@@ -19,6 +20,13 @@ use crate::diag::leak::Leak;
 pub(crate) enum Incident {
     Exit(Arc<UnexpectedExit>),
     Printed(Arc<PrintedCrash>),
+    /// The keeper saw that the descendant `name` of a peer died of a crash signal.
+    Child {
+        node: String,
+        name: String,
+        reason: Reason,
+        crashes: Option<Crashes>,
+    },
     Leak(Leak),
     Caveat(Caveat),
 }
@@ -49,12 +57,13 @@ impl PrintedCrash {
         self.report.lock().clone()
     }
 
-    fn facts(&self) -> Option<Printed> {
+    fn facts(&self, is_late: bool) -> Option<Printed> {
         let kind = self.report.lock().as_ref().filter(|report| !report.is_follow_up())?.kind;
         Some(Printed {
             kind: Warning::of_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
             is_fatal: self.is_fatal.load(Ordering::Acquire),
+            follows_broken_barrier: is_late,
             is_rust_panic: kind == Kind::Panic,
             crashes: self.crashes,
         })
@@ -62,14 +71,18 @@ impl PrintedCrash {
 }
 
 impl Incident {
-    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
+    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none. `is_late` says whether the end
+    /// of the scope may have caused the incident.
     pub(super) fn verdict(&self, is_late: bool, context: Context, policy: Policy) -> Verdict {
         let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
             Self::Exit(exit) => return exit.with_facts(Instant::now(), is_late, |end| judge(Facts::End(end))),
-            Self::Printed(printed) => printed.facts().map(Facts::Printed),
-            Self::Leak(_) => Some(Facts::Other(Warning::Leak)),
-            Self::Caveat(caveat) => caveat.standing().map(|doubt| Facts::Other(Warning::of_doubt(doubt))),
+            Self::Printed(printed) => printed.facts(is_late).map(Facts::Printed),
+            Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
+            Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
+            Self::Caveat(caveat) => {
+                caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
+            }
         };
         facts.map_or(Verdict::Asked, judge)
     }
@@ -79,7 +92,7 @@ impl Incident {
         match self {
             Self::Exit(exit) => Some(&exit.node),
             Self::Printed(printed) => Some(&printed.node),
-            Self::Leak(leak) => Some(&leak.node),
+            Self::Child { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
             Self::Caveat(caveat) => caveat.doubt().crashed_node(),
         }
     }
@@ -101,7 +114,7 @@ impl Judged {
         matches!(self.verdict, Verdict::Fails(_))
     }
 
-    fn concern(&self) -> Option<Concern> {
+    pub(super) fn concern(&self) -> Option<Concern> {
         match self.verdict {
             Verdict::Warns(concern) => Some(concern),
             Verdict::Fails(concern) => concern,
@@ -126,6 +139,7 @@ impl fmt::Display for Judged {
             Incident::Printed(printed) => {
                 printed.report().iter().try_for_each(|it| write!(f, "`{}` {it}", printed.node))?
             }
+            Incident::Child { node, name, reason, .. } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
         }

@@ -12,16 +12,16 @@ use tokio::sync::watch;
 
 use crate::api::incident::{Incident, Judged, PrintedCrash};
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{Bond, Context, Verdict};
-use crate::api::warning::Policy;
+use crate::api::verdict::{self, Bond, Concern, Context, Facts, Verdict};
+use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::{Caveat, Doubt};
 
 #[cfg(test)]
 mod tests;
 
-/// How many of the oldest and of the newest printed reports with the same verdict are kept. A server that catches its
-/// panics can print any number of them.
-const REPORTS: usize = 128;
+/// How many of the oldest and of the newest warnings of one kind are kept. A server that catches its panics can cause any
+/// number of them.
+const KEPT: usize = 128;
 
 pub(crate) struct Incidents {
     list: Mutex<List>,
@@ -36,6 +36,8 @@ struct List {
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
     /// those that were already exiting, and those that were not stopped.
     stops: Vec<(Instant, Vec<Arc<str>>)>,
+    /// When the end of the scope first failed a wait of each node at a barrier.
+    broken_waits: HashMap<String, Instant>,
     /// The node and the source location of each panic that the test received before its report arrived.
     early_receipts: VecDeque<(String, String)>,
 }
@@ -45,16 +47,16 @@ struct Entry {
     added: Instant,
     /// The policies of the tests that shared the peer at that time.
     policy: Policy,
-    /// For a warning of one check of an exploration, its verdict in that check.
-    in_check: Option<Verdict>,
+    /// For a warning of one check of an exploration, what that check has found.
+    in_check: Option<Concern>,
     /// Whether the end of a scope has dealt with it.
     is_settled: bool,
 }
 
 impl Incidents {
     pub(crate) fn new(policy: Policy) -> Self {
-        let (entries, stops, early_receipts) = Default::default();
-        let list = List { entries, limit: 8 * REPORTS, policy, stops, early_receipts };
+        let (entries, stops, broken_waits, early_receipts) = Default::default();
+        let list = List { entries, limit: 8 * KEPT, policy, stops, broken_waits, early_receipts };
         Self { list: Mutex::new(list), added: watch::channel(()).0 }
     }
 
@@ -74,10 +76,11 @@ impl Incidents {
     /// Adds a warning of one check of an exploration, whose own scope has ended.
     #[cfg(feature = "faults")]
     pub(crate) fn add_of_check(&self, warning: Judged) {
-        self.insert(warning.incident, Some(warning.verdict));
+        let concern = warning.concern();
+        self.insert(warning.incident, concern);
     }
 
-    fn insert(&self, incident: Incident, in_check: Option<Verdict>) {
+    fn insert(&self, incident: Incident, in_check: Option<Concern>) {
         let mut list = self.list.lock();
         if let Incident::Printed(printed) = &incident
             && let Some(at) = list.early_receipts.iter().position(|(node, at)| is_panic_at(printed, node, at))
@@ -109,7 +112,7 @@ impl Incidents {
             return printed.is_received.store(true, Ordering::Release);
         }
         list.early_receipts.push_front((node.to_owned(), location.to_owned()));
-        list.early_receipts.truncate(REPORTS);
+        list.early_receipts.truncate(KEPT);
     }
 
     /// Whether the test has received a panic at `location` that the node has not printed.
@@ -124,6 +127,11 @@ impl Incidents {
     /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
     pub(crate) fn stop(&self, since: Instant, others: Vec<Arc<str>>) {
         self.list.lock().stops.push((since, others));
+    }
+
+    /// Records that the end of the scope fails a wait of `node` at a barrier.
+    pub(crate) fn break_wait(&self, node: &str) {
+        self.list.lock().broken_waits.entry(node.to_owned()).or_insert_with(Instant::now);
     }
 
     /// Whether `exit` takes the scope down at once.
@@ -210,9 +218,15 @@ impl List {
     }
 
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let is_late = matches!(&entry.incident, Incident::Exit(exit) if self.is_late(exit));
+        let is_late = match &entry.incident {
+            Incident::Exit(exit) => self.is_late(exit),
+            other => other.node().and_then(|node| self.broken_waits.get(node)).is_some_and(|at| *at <= entry.added),
+        };
         let policy = self.policy.and(entry.policy).and(policy);
-        let verdict = entry.in_check.unwrap_or_else(|| entry.incident.verdict(is_late, context, policy));
+        let verdict = match entry.in_check {
+            Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
+            None => entry.incident.verdict(is_late, context, policy),
+        };
         let judged = || Judged { incident: entry.incident.clone(), verdict, is_in_check: entry.in_check.is_some() };
         (verdict != Verdict::Asked).then(judged)
     }
@@ -222,21 +236,22 @@ impl List {
         if is_reported { None } else { self.judged(entry, Context::Test, Policy::default()) }
     }
 
-    /// Removes the silent entries that cannot explain a failure, and the middle of each long series of printed reports.
+    /// Removes the silent entries that cannot explain a failure, and the middle of each long series of warnings.
     fn shrink(&mut self) {
-        let (now, mut left, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
+        let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
         let kinds: Vec<_> = self.entries.iter().map(|entry| self.open(entry).map(|it| it.kind())).collect();
-        for (_, kind) in self.entries.iter().zip(&kinds).filter(|(it, _)| matches!(it.incident, Incident::Printed(_))) {
-            *left.entry(*kind).or_insert(0) += 1;
-        }
+        kinds.iter().for_each(|kind| *counts.entry(*kind).or_insert(0) += 1);
         let mut kinds = kinds.into_iter();
-        self.entries.retain(|entry| match (&entry.incident, kinds.next().flatten()) {
-            (Incident::Printed(_), kind) => {
-                let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
-                number <= REPORTS || number + REPORTS > left[&kind]
+        self.entries.retain(|entry| {
+            let kind = kinds.next().flatten();
+            let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
+            match (&entry.incident, kind) {
+                // The test may yet excuse or withdraw the others, and then this one alone would decide.
+                (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
+                (Incident::Printed(_), _) | (_, Some(_)) => number <= KEPT || number + KEPT > counts[&kind],
+                (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),
+                (_, None) => false,
             }
-            (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),
-            (_, kind) => kind.is_some(),
         });
         self.limit = self.limit.max(2 * self.entries.len());
     }

@@ -16,8 +16,12 @@ pub(crate) enum Facts<'a> {
     End(End<'a>),
     /// A process printed the report of a panic, an exception or a crash.
     Printed(Printed),
-    /// Any other incident, which is a warning of this kind.
-    Other(Warning),
+    /// A descendant of a peer crashed. `crashes` is the peer's own option.
+    Child {
+        crashes: Option<Crashes>,
+    },
+    /// Any other incident, which is a warning.
+    Other(Concern),
 }
 
 /// The facts about the end of a process.
@@ -62,6 +66,8 @@ pub(crate) struct Printed {
     pub(crate) is_received: bool,
     /// Whether the process died of it. That end is an incident of its own.
     pub(crate) is_fatal: bool,
+    /// Whether the end of the scope had failed a wait of this node at a barrier.
+    pub(crate) follows_broken_barrier: bool,
     /// Whether a Rust panic is what the process printed.
     pub(crate) is_rust_panic: bool,
     /// The peer's own option `crashes`.
@@ -122,7 +128,9 @@ pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Verdi
     let verdict = match facts {
         Facts::End(end) => of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes)),
         Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
-        Facts::Other(kind) => Verdict::Warns(Concern::Other(kind)),
+        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Verdict::Asked,
+        Facts::Child { .. } => Verdict::Warns(Concern::Other(Warning::Child)),
+        Facts::Other(concern) => Verdict::Warns(concern),
     };
     let Verdict::Warns(concern) = verdict else { return verdict };
     match concern.kind() {
@@ -160,6 +168,8 @@ fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Verdict {
     match printed.kind {
         // No test expects a memory error by expecting an exit.
         Warning::Sanitizer => Verdict::Warns(Concern::Other(Warning::Sanitizer)),
+        // The test itself has caused this panic, by ending without arriving at the barrier.
+        _ if printed.is_rust_panic && printed.follows_broken_barrier => Verdict::Asked,
         _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
         _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Verdict::Asked,
         kind => Verdict::Warns(Concern::Other(kind)),
@@ -182,10 +192,12 @@ impl End<'_> {
             Cause::Requested => Verdict::Asked,
             Cause::Finished if is_tool || self.is_late => Verdict::Asked,
             // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
-            _ if bond == Bond::Starting => match *is_announced || matches!(exit, Reason::Killed(_)) {
-                true => Verdict::Warns(Concern::InFirstBoot),
-                false => Verdict::Asked,
-            },
+            _ if bond == Bond::Starting => {
+                match *is_announced || matches!(exit, Reason::Killed(_)) || exit.shows_crash_signal() {
+                    true => Verdict::Warns(Concern::InFirstBoot),
+                    false => Verdict::Asked,
+                }
+            }
             Cause::Finished => Verdict::Warns(Concern::UnreadExit),
             Cause::UnusualStop => Verdict::Warns(Concern::UnusualStop),
             _ if self.may_follow_final_stop() => Verdict::Warns(Concern::InFinalStop),

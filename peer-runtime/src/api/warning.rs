@@ -63,7 +63,6 @@ impl Warning {
         match doubt {
             LeftLate { .. } => Self::Exit,
             Killed { .. } => Self::Stop,
-            CrashedChild { .. } => Self::Child,
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | NotRestarted(_) => Self::History,

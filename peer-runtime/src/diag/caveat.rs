@@ -12,7 +12,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,8 +63,6 @@ pub(crate) enum Doubt {
     FileNotCopied { node: String, path: PathBuf },
     /// A node did not stop when asked, and was killed with SIGKILL.
     Killed { node: String, why: Escalation },
-    /// A descendant of a node died of a crash signal.
-    CrashedChild { node: String, child: String, reason: Reason },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
@@ -76,7 +73,7 @@ impl Doubt {
     /// The name of the node, if the doubt is about a crash that the node may have had.
     pub(crate) fn crashed_node(&self) -> Option<&str> {
         match self {
-            Self::Killed { node, .. } | Self::CrashedChild { node, .. } | Self::NotInspected { node, .. } => Some(node),
+            Self::Killed { node, .. } | Self::NotInspected { node, .. } => Some(node),
             _ => None,
         }
     }
@@ -196,7 +193,6 @@ impl fmt::Display for Doubt {
                 )
             }
             Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
-            Self::CrashedChild { node, child, reason } => write!(f, "`{child}`, a child of `{node}`, was {reason}"),
             Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }

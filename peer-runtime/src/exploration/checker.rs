@@ -61,17 +61,20 @@ impl Checker<'_> {
         let nested = Nested::new(&self.test)?;
         let (scope, checked) = (nested.scope().clone(), self.run(nested.scope(), disk, log).await);
         nested.end().await;
-        self.pass_on(&scope, since);
         // A crash that was still in progress when the check returned is known only now.
-        checked.map(|checked| match checked {
+        let checked = checked.map(|checked| match checked {
             Checked::Failed(_) => checked,
             _ => crash(&failures(&scope, since)).map_or(checked, Checked::Failed),
-        })
+        });
+        if !matches!(checked, Ok(Checked::Failed(_))) {
+            self.pass_on(&scope, since);
+        }
+        checked
     }
 
     /// Gives the test the warnings of each kind from the first check that has any.
     fn pass_on(&self, check: &Scope, since: Instant) {
-        let mut warnings = check.incidents().judged(since, Context::Recovery, Policy::default());
+        let mut warnings = check.incidents().judged(since, Context::Test, Policy::default());
         warnings.retain(|it| it.kind().is_some_and(|kind| !self.passed_on.borrow().contains(&kind)));
         self.passed_on.borrow_mut().extend(warnings.iter().filter_map(Judged::kind));
         warnings.into_iter().for_each(|warning| self.test.incidents().add_of_check(warning));

@@ -93,6 +93,9 @@ fn check_reports(text: &[u8], mut cuts: Cuts) {
             all
         });
         assert_eq!(whole, in_pieces);
-        assert!(whole.first().is_none_or(|first| matches!(first, Found::New(_))), "{whole:?}");
+        assert!(
+            whole.iter().find(|found| **found != Found::ErrorLine).is_none_or(|first| matches!(first, Found::New(_))),
+            "{whole:?}"
+        );
     }
 }

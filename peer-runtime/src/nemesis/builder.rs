@@ -47,7 +47,7 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// # async fn find_leader(nodes: &Nodes) -> Option<&Peer> { nodes.first() }
 /// # async fn workload(nodes: &Nodes) -> peer::Result { Ok(()) }
 ///
-/// #[peer_test(nodes = 5, network, disks, timetrap = "2m")]
+/// #[peer_test(nodes = 5, network, disks, strict, timetrap = "2m")]
 /// async fn survives(nodes: Nodes) -> peer::Result {
 ///     Nemesis::new(&nodes)
 ///         .role("leader", || find_leader(&nodes))

@@ -156,7 +156,7 @@ impl Fault {
     }
 
     /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status.
-    /// After `end`, the nemesis restarts a node that is still down. For any other fault,
+    /// A crash signal, such as SIGSEGV or SIGABRT, still fails the run. After `end`, the nemesis restarts a node that is still down. For any other fault,
     /// [`run`](super::Nemesis::run) fails.
     ///
     /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has

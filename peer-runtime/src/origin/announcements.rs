@@ -30,16 +30,18 @@ pub(super) struct Announcements {
     has_halted: bool,
     /// The sites of the earlier reports. The process has survived those, so they announce nothing.
     survived: HashSet<String>,
-    /// When the process last printed a report with a new site.
-    reported: Option<Instant>,
+    /// The last Rust panic with a new site.
+    panic: Option<Arc<PrintedCrash>>,
+    /// When the process last printed a line like the error of Rust's `main`, before that request.
+    error_line: Option<Instant>,
     /// When the process last announced that it may end.
     may_end: Option<Instant>,
 }
 
 impl Announcements {
     pub(super) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
-        let (streams, is_asked, newest, has_halted, survived, reported, may_end) = Default::default();
-        Self { node, pid, crashes, streams, is_asked, newest, has_halted, survived, reported, may_end }
+        let (streams, is_asked, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
+        Self { node, pid, crashes, streams, is_asked, newest, has_halted, survived, panic, error_line, may_end }
     }
 
     /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun.
@@ -56,11 +58,12 @@ impl Announcements {
                     begun.push(Arc::clone(self.streams[stream].1.insert(printed)));
                 }
                 (Found::Revised(report), Some(printed)) => {
-                    self.note(&report, printed.at);
+                    self.note(&report, &printed);
                     *printed.report.lock() = Some(report);
                 }
                 (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
-                (_, None) => {}
+                (Found::ErrorLine, _) if !self.is_asked => self.error_line = Some(Instant::now()),
+                (Found::ErrorLine, _) | (_, None) => {}
             }
         }
         begun
@@ -73,17 +76,19 @@ impl Announcements {
             let site = previous.and_then(|(previous, _)| previous.report()).map(|previous| previous.site());
             self.survived.extend(site.filter(|_| self.survived.len() < SITES));
         }
-        self.note(&report, printed.at);
+        self.note(&report, &printed);
         printed
     }
 
-    fn note(&mut self, report: &Report, at: Instant) {
+    fn note(&mut self, report: &Report, printed: &Arc<PrintedCrash>) {
         // The site of a traceback is known only with its last line.
         let has_site = report.location.is_some() || !report.message.is_empty();
-        let is_new = self.survived.len() < SITES && !self.survived.contains(&report.site());
-        if is_new || report.is_follow_up() {
-            self.reported = Some(at);
-            self.may_end = self.may_end.max((has_site && report.fate != Fate::Survives).then_some(at));
+        let is_new = has_site && self.survived.len() < SITES && !self.survived.contains(&report.site());
+        if is_new && report.kind == Kind::Panic {
+            self.panic = Some(Arc::clone(printed));
+        }
+        if (is_new || report.is_follow_up()) && report.fate != Fate::Survives {
+            self.may_end = self.may_end.max(Some(printed.at));
         }
     }
 
@@ -105,24 +110,37 @@ impl Announcements {
         is_recent(self.may_end)
     }
 
-    /// Whether the process has recently begun a report. It may still be printing it, and abort afterwards.
-    pub(super) fn has_reported(&self) -> bool {
-        is_recent(self.reported)
+    /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
+    pub(super) fn may_be_panicking(&self) -> bool {
+        self.panic.as_ref().is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
     }
 
-    /// Returns the report of the crash of which the process has died with `exit`.
-    pub(super) fn fatal(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
+    pub(super) fn is_asked(&self) -> bool {
+        self.is_asked
+    }
+
+    /// Returns the newest report, if a process that dies of it ends with `exit`.
+    pub(super) fn explaining(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
         let (printed, _) = self.newest.as_ref().filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
         Some((printed, printed.report().filter(|report| report.explains(exit) || self.is_doomed_by(report))?))
+    }
+
+    /// Returns the report of the crash of which the process has just died with `exit`. It may have survived an older one.
+    pub(super) fn fatal(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
+        let (printed, report) = self.explaining(exit)?;
+        (is_recent(Some(printed.at)) || self.is_doomed_by(&report)).then_some(printed)
     }
 
     /// Whether the process announced the end with `exit` before the origin requested one.
     pub(super) fn announce(&self, exit: &Reason) -> bool {
         let is_before_request = self.newest.as_ref().is_some_and(|(_, is_before)| *is_before);
-        let is_cause = |(printed, report): (&Arc<PrintedCrash>, Report)| {
-            report.kind != Kind::Child && is_recent(Some(printed.at)) || self.is_doomed_by(&report)
-        };
-        self.has_halted || is_before_request && self.fatal(exit).is_some_and(is_cause)
+        self.has_halted || is_before_request && self.fatal(exit).is_some()
+    }
+
+    /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
+    /// is a normal result.
+    pub(super) fn has_failed_unasked(&self, exit: &Reason) -> bool {
+        !self.is_asked && exit.is_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line)
     }
 
     fn is_doomed_by(&self, report: &Report) -> bool {
@@ -170,9 +188,9 @@ mod tests {
     fn a_site_that_the_process_has_survived_delays_no_request() {
         let mut announcements = after(MAIN);
         assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
-        (announcements.may_end, announcements.reported) = (None, None);
+        (announcements.may_end, announcements.panic) = (None, None);
         assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).len(), 1);
-        assert!(!announcements.may_end() && !announcements.has_reported());
+        assert!(!announcements.may_end() && !announcements.may_be_panicking());
     }
 
     #[test]
@@ -181,6 +199,6 @@ mod tests {
             "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
         let announcements = after(&(MAIN.replace("main", "kv") + notice));
         assert!(announcements.may_end());
-        assert_eq!(announcements.fatal(&Reason::Killed(6)).unwrap().1.message, "no quorum");
+        assert_eq!(announcements.explaining(&Reason::Killed(6)).unwrap().1.message, "no quorum");
     }
 }

@@ -88,6 +88,8 @@ fn doubt_failed_look(peer: &Incarnation, of_process: Condition, condition: Condi
         (Condition::Suspect, Condition::Suspect) => {
             "a thread that may be handling a crash signal could not be inspected"
         }
+        // A printed report is an incident already.
+        (_, Condition::Suspect) if !has_announced_end(peer) => "it showed signs of a crash for 5 s, but did not exit",
         _ => return condition,
     };
     peer.incidents().raise(Doubt::NotInspected { node: peer.identity.name.to_string(), why });
@@ -148,12 +150,12 @@ fn is_suspect(peer: &Incarnation) -> bool {
         || has_announced_end(peer)
 }
 
-/// Whether the process has printed a report that may end it. A panic hook may also abort the process after any report,
+/// Whether the process has printed a report that may end it. A panic hook may also abort the process after any panic,
 /// once it has printed the backtrace, and the process is busy until then.
 fn has_announced_end(peer: &Incarnation) -> bool {
-    let (may_end, has_reported) = {
+    let (may_end, may_be_panicking) = {
         let announcements = peer.console.announcements.lock();
-        (announcements.may_end(), announcements.has_reported())
+        (announcements.may_end(), announcements.may_be_panicking())
     };
-    may_end || has_reported && peer.process.busy().is_some()
+    may_end || may_be_panicking && peer.process.busy().is_some()
 }

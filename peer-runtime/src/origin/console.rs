@@ -184,7 +184,7 @@ impl Console {
 
     /// Finds a one-line explanation in the output of a process that went down for `reason`.
     pub(super) fn last_words(&self, reason: &Reason) -> Option<LastWords> {
-        let report = self.announcements.lock().fatal(reason).map(|(_, report)| report);
+        let report = self.announcements.lock().explaining(reason).map(|(_, report)| report);
         report.map(LastWords::of_report).or_else(|| LastWords::find(&self.newest(false).text(), reason))
     }
 

@@ -29,7 +29,7 @@ use super::readiness::Readiness;
 use super::state_machine::{Action, Event, Request, Rules, StateMachine};
 use super::timeline::ActivityKind;
 use super::{condition, down, erlang, leaks, post_mortem, stopping};
-use crate::api::ending::{self, Ending};
+use crate::api::ending::{self, Cause, Ending};
 use crate::api::options::{Exec, Shutdown, Signal};
 use crate::diag::state::PeerState;
 use crate::process::client::Spawned;
@@ -120,7 +120,7 @@ impl Control {
         }
         ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
         peer.console.finish();
-        ending.is_announced = peer.console.announcements.lock().announce(&ending.exit);
+        self.add_announcement(&mut ending);
         post_mortem::examine(&peer, &ending, is_watched).await;
         io_thread::abort(&upkeep.abort_handle());
         if let Some(disk) = &self.launch_spec.disk {
@@ -146,6 +146,19 @@ impl Control {
         if let Some(stop) = stop.filter(|_| matches!(reason, Reason::Stopped | Reason::ScopeEnded)) {
             // The send fails if the `Stop` future was dropped.
             let _ = stop.send(());
+        }
+    }
+
+    /// Completes `ending` with what the process did before the origin asked it to end.
+    fn add_announcement(&self, ending: &mut Ending) {
+        let is_server = self.peer.identity.kind != PeerKind::Tool && self.peer.life.state() == PeerState::Running;
+        let (announcements, exit) = (self.peer.console.announcements.lock(), &ending.exit);
+        ending.is_announced = announcements.announce(exit) || is_server && announcements.has_failed_unasked(exit);
+        // The process has failed while the stop was still waiting for it to become idle.
+        let is_failure = matches!(exit, Reason::Exited(1..)) && !announcements.is_asked();
+        ending.requests.stop.take_if(|stop| is_failure && stop.why == Reason::Stopped);
+        if let Some(printed) = announcements.fatal(exit).filter(|_| ending.cause() != Cause::Requested) {
+            printed.is_fatal.store(true, Ordering::Release);
         }
     }
 
@@ -306,12 +319,15 @@ impl Control {
                     display(LOOK_AT_CRASH)
                 ));
             }
-            Action::ReportSurvivor if peer.process.is_here() => peer.console.note(&format!(
-                "os pid {} was still there {} after it was killed; another user may own the process, or its parent \
+            Action::ReportSurvivor if peer.process.is_here() => leaks::report(
+                &peer,
+                format!(
+                    "os pid {} was still there {} after it was killed; another user may own the process, or its parent \
                  (peer's supervisor process) may be stopped",
-                peer.process.pid,
-                display(KILLED)
-            )),
+                    peer.process.pid,
+                    display(KILLED)
+                ),
+            ),
             Action::ReportSurvivor => {}
             Action::End { ending, is_orderly } => return Some((ending, is_orderly)),
         }

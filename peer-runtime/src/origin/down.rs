@@ -1,7 +1,6 @@
 //! Reports the exit of a process to its scope, its handles, and its calls in flight.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
@@ -17,7 +16,6 @@ use crate::api::options::{PeerDown, Shutdown};
 use crate::api::owner::PeerEvent;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Bond, Traits};
-use crate::diag::caveat::Doubt;
 use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
 
@@ -43,12 +41,10 @@ pub(super) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
     let (reason, incidents) = (ending.reason(), peer.owner.incidents());
     for child in peer.process.crashed_children() {
         let (node, reason) = (peer.identity.name.to_string(), Reason::Killed(child.signal));
-        incidents.raise(Doubt::CrashedChild { node, child: child.name, reason });
+        incidents.add(Incident::Child { node, name: child.name, reason, crashes: peer.identity.options.crashes });
     }
     let exit = (ending.cause() != Cause::Requested).then(|| Arc::new(record(peer, ending, at, bond)));
     if let Some(exit) = &exit {
-        let fatal = peer.console.announcements.lock().fatal(&ending.exit).map(|(printed, _)| Arc::clone(printed));
-        fatal.inspect(|printed| printed.is_fatal.store(true, Ordering::Release));
         if ending.cause() != Cause::UnusualStop {
             peer.life.unexpected.get_or_init(|| Arc::clone(exit));
         }

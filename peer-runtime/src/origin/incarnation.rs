@@ -58,7 +58,10 @@ impl Incarnation {
 
     /// Records that the origin requests the end of the process. A report that it prints from now on announces nothing.
     pub(crate) fn ask_to_end(&self) {
-        self.console.announcements.lock().ask_to_end();
+        // A process that is exiting already does not react to the request.
+        if !self.process.is_exiting() {
+            self.console.announcements.lock().ask_to_end();
+        }
     }
 
     /// Records that a public function has told its caller something about the peer. `Observation::Error` is recorded

@@ -28,8 +28,8 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     }
     let leaked = tokio::select! {
         leaked = peer.process.gone() => leaked,
-        () = Deadline::after(GONE).passed() => return peer.console.note("processes that this peer started are still \
-            running; check whether peer's supervisor process (the keeper) is stopped"),
+        () = Deadline::after(GONE).passed() => return report(peer, "processes that this peer started are still \
+            running; check whether peer's supervisor process (the keeper) is stopped".to_owned()),
     };
     for LeakedProcess { pid, command, ancestors, alive, in_group, .. } in leaked {
         if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {
@@ -56,7 +56,7 @@ pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
     }
 }
 
-fn report(peer: &Incarnation, text: String) {
+pub(super) fn report(peer: &Incarnation, text: String) {
     let text = sanitize::without_cookies(&text);
     peer.console.note(&text);
     peer.incidents().add(Incident::Leak(Leak { node: peer.identity.name.to_string(), text }));

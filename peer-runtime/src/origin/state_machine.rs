@@ -162,7 +162,7 @@ impl StateMachine {
             (Event::Asked(true), Phase::Stopping { .. }) => vec![Action::Wait(FIRST_CHECK.min(self.rules.grace))],
             (Event::Asked(false), Phase::Stopping { .. }) => {
                 self.delivered.stop.iter_mut().for_each(|stop| stop.must_succeed = false);
-                self.kill(None)
+                self.stop_by_kill()
             }
             (Event::LinkLost, Phase::Up) => {
                 self.phase = Phase::Disconnected { is_first_wait: true };
@@ -224,13 +224,13 @@ impl StateMachine {
             }
             Request::Stop(why) | Request::Abandon(why) => {
                 self.record_stop(why, false);
-                self.kill(None)
+                self.stop_by_kill()
             }
             Request::Escalate(why) => {
                 if let (Some(stop), Escalation::Overdue(grace)) = (&mut self.delivered.stop, why) {
                     stop.exceeded = Some(grace);
                 }
-                [Action::ReportEscalation(why)].into_iter().chain(self.kill(None)).collect()
+                [Action::ReportEscalation(why)].into_iter().chain(self.stop_by_kill()).collect()
             }
         }
     }
@@ -240,8 +240,12 @@ impl StateMachine {
         self.delivered.stop = Some(StopRequest { why, must_succeed, usual, has_halted: false, exceeded: None });
     }
 
+    fn stop_by_kill(&mut self) -> Vec<Action> {
+        self.delivered.stop.iter_mut().for_each(|stop| stop.usual.push(ending::KILLED));
+        self.kill(None)
+    }
+
     fn kill(&mut self, reason: Option<Reason>) -> Vec<Action> {
-        self.delivered.stop.iter_mut().filter(|_| reason.is_none()).for_each(|stop| stop.usual.push(ending::KILLED));
         self.phase = Phase::Killing { reason, is_first_wait: true };
         vec![Action::Kill, Action::Wait(FIRST_CHECK)]
     }

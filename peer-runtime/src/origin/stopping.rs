@@ -6,7 +6,7 @@ use peer_node::protocol::wire::message::{self, ToPeer};
 use super::identity::Identity;
 use super::incarnation::Incarnation;
 use super::{backtraces, condition};
-use crate::api::ending::deaths_by;
+use crate::api::ending::{KILLED, deaths_by};
 use crate::api::options::{Shutdown, Signal};
 use crate::diag::caveat::{Doubt, Escalation};
 
@@ -17,8 +17,13 @@ const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
 pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
     let runs = |program| identity.command_line.iter().any(|word| word.to_string_lossy().contains(program));
     let habits = HABITS.into_iter().filter(|(program, _)| runs(*program)).map(|(_, status)| Reason::Exited(status));
-    let signal = if let Shutdown::Signal(signal, _) = identity.options.shutdown { Some(signal) } else { None };
-    habits.chain(signal.into_iter().flat_map(deaths_by)).collect()
+    let of_shutdown = match identity.options.shutdown {
+        Shutdown::Signal(signal, _) => Some(deaths_by(signal)),
+        // A node that loses its origin exits with status 1, or kills its whole process group.
+        Shutdown::Close if identity.kind.dialect().is_some() => Some([Reason::Exited(1), KILLED]),
+        _ => None,
+    };
+    habits.chain(of_shutdown.into_iter().flatten()).collect()
 }
 
 /// Asks the process to stop for the reason `why`. Returns whether the request could be sent.

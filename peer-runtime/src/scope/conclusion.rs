@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use peer_base::util::io_thread;
+use peer_base::util::{io_thread, threads};
 use peer_node::diag::error::Error;
 
 use super::handle::Scope;
@@ -70,6 +70,10 @@ impl Scope {
     /// Applies what the test has decided also to what the peers that it shares did meanwhile.
     fn share_policy(&self) {
         let own = self.incidents().policy();
+        if own != Policy::default() {
+            // The shared peers may have printed a report that has not been read yet.
+            threads::block_on(io_thread::run(io_thread::arrived()));
+        }
         let allowed = Policy { allowed: own.allowed, ..Policy::default() };
         let crashes = if own.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
         for group in self.outer() {

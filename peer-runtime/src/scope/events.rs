@@ -74,6 +74,9 @@ impl BarrierGate for Scope {
         // The calling thread may be in another scope, for example when a test waits at a barrier of its group.
         let other = current::entered().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
+        if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
+            self.incidents().break_wait(name);
+        }
         self.barriers().arrive(who, caller, arrival, self.errors_reach_test());
     }
 

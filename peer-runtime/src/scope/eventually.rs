@@ -33,7 +33,7 @@ const UNFINISHED: &str = "it did not finish";
 ///
 /// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)` and `Ok(Err(_))`. So the
 /// closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a [warning](crate::Warning::Answer).
-/// So does a more deeply nested `Result` or `bool` that this function cannot look into. To receive a `false` or a `None`
+/// So does a more deeply nested `Result`, `Option` or `bool` that this function cannot look into. To receive a `false` or a `None`
 /// as the result, return it in a tuple.
 ///
 /// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and

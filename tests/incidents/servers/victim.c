@@ -46,7 +46,7 @@ int main(int arguments, char **values) {
     case 'u': free(memory); return memory[0];
     case 'r':
         pthread_create(&thread, NULL, count, NULL);
-        // A system call that ThreadSanitizer does not take for synchronization.
+        // Nothing synchronizes this read with the write of the thread.
         while (*(volatile int *)&counter == 0) usleep(1000);
         pthread_join(thread, NULL);
         break;

@@ -23,6 +23,10 @@ def serve(test: socket.socket) -> None:
             # The test learns of the end before the exception is printed.
             test.close()
             sum(range(1_000_000))
+    if way in (b"q", b"m"):
+        test.close()
+        sum(range(1_000_000))
+        sys.exit("Error: no quorum" if way == b"m" else 3)
     if way == b"t":
         thread = threading.Thread(target=vote)
         thread.start()

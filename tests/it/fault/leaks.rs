@@ -94,7 +94,7 @@ fn leaks_are_reported() {
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
     let ran = captured("driven_leak_fails").failed();
-    ran.says(&["leaked a process, which `leaks = \"fail\"` forbids:\n  it-fault-leaks", "sleep 1000"]);
+    ran.says(&["leaked a process, which `leaks = \"fail\"` and `strict` forbid:\n  it-fault-leaks", "sleep 1000"]);
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
     let ran = captured("driven_leak_fails_what_should_panic").failed();

@@ -251,9 +251,8 @@ fn an_unnoticed_crash_fails_a_test_that_passes() {
     run(&mut driven!("driven_masked_report"))
         .passed()
         .says(&["[peer] `scope::causes::driven_masked_report`: `", crashed]);
-    for test in ["driven_masked_ignore", "driven_masked_with_policy"] {
-        assert!(!run(&mut driven!(test)).passed().text().contains(crashed));
-    }
+    run(&mut driven!("driven_masked_with_policy")).passed().says(&[crashed]);
+    assert!(!run(&mut driven!("driven_masked_ignore")).passed().text().contains(crashed));
 }
 
 #[remote]

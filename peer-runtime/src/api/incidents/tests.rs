@@ -1,5 +1,4 @@
 use super::*;
-use crate::api::warning::Warning;
 use crate::diag::foreign::crashes::{Fate, Kind, Report};
 
 fn panic(incidents: &Incidents, line: usize) {
@@ -29,7 +28,7 @@ fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic()
         panic(&incidents, if number == 2_500 { 2 } else { 1 });
         incidents.panic_received("kv", "src/kv.rs:1:1");
     }
-    assert!(incidents.list.lock().entries.len() <= 8 * REPORTS);
+    assert!(incidents.list.lock().entries.len() <= 8 * KEPT);
     assert_eq!(lines(&incidents), ["`kv` panicked at src/kv.rs:2:1: no quorum"]);
 }
 

@@ -147,6 +147,7 @@ fn the_bond_decides_what_an_unread_crash_means() {
     let warnings = [Bond::Starting, Bond::Unlinked, Bond::Loose].map(|bond| with(bond, SEGFAULT));
     assert_eq!(warnings, [Concern::InFirstBoot, Concern::Unlinked, Concern::Tolerated].map(Verdict::Warns));
     assert_eq!(with(Bond::Starting, Reason::Exited(2)), Verdict::Asked);
+    assert_eq!(with(Bond::Starting, Reason::Exited(139)), Verdict::Warns(Concern::InFirstBoot));
     assert_eq!(with(Bond::Fatal, Reason::Exited(0)), FAILS);
 }
 
@@ -164,15 +165,22 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
 fn strict_mode_fails_each_warning_that_is_not_allowed() {
     let strict = Policy { is_strict: true, ..Policy::default() }.allowing(&[Warning::Crash, Warning::Panic]);
     let with = |facts| judge(facts, Context::Test, strict);
-    assert_eq!(with(Facts::Other(Warning::Child)), Verdict::Fails(Some(Concern::Other(Warning::Child))));
-    assert_eq!(with(Facts::Other(Warning::Panic)), Verdict::Asked);
+    assert_eq!(with(Facts::Child { crashes: None }), Verdict::Fails(Some(Concern::Other(Warning::Child))));
+    assert_eq!(with(Facts::Other(Concern::Other(Warning::Panic))), Verdict::Asked);
     assert_eq!(with(Facts::End(end(&unasked(ABORTED)))), FAILS, "only a warning can be allowed");
 }
 
 #[test]
 fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
     let fatal = |kind| {
-        let printed = Printed { kind, is_received: false, is_fatal: true, is_rust_panic: false, crashes: None };
+        let printed = Printed {
+            kind,
+            is_received: false,
+            is_fatal: true,
+            follows_broken_barrier: false,
+            is_rust_panic: false,
+            crashes: None,
+        };
         judge(Facts::Printed(printed), Context::Test, Policy::default())
     };
     assert_eq!(fatal(Warning::Panic), Verdict::Asked);

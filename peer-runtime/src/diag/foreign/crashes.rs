@@ -16,7 +16,7 @@ pub(crate) use report::{Fate, Kind, Report};
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {
     let (mut reader, mut has_begun) = (Reader::default(), false);
-    reader.read(format!("{line}\n").as_bytes(), &mut |_| has_begun = true);
+    reader.read(format!("{line}\n").as_bytes(), &mut |found| has_begun |= found != Found::ErrorLine);
     has_begun
 }
 

@@ -85,6 +85,11 @@ impl Scope {
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
+        let nodes = self.0.peers.nodes();
+        let names = nodes.iter().map(|node| &*node.identity.name);
+        names
+            .filter(|name| !self.0.barriers.waits_of(name).is_empty())
+            .for_each(|name| self.incidents().break_wait(name));
         self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
         self.network().heal_at_end().await;
         for peer in others {

@@ -42,8 +42,8 @@ pub(super) const FORMATS: &[Format] = &[
     // Rust
     Format { markers: &["panicked", "panic.file", "panic.location"], parse: rust_panic },
     Format {
-        markers: &["' has overflowed its stack", ") has overflowed its stack"],
-        parse: |line| whole_if(line.before.starts_with("thread '"), Abort, MayEnd, line),
+        markers: &[" has overflowed its stack"],
+        parse: |line| whole_if(line.before.starts_with("thread"), Abort, MayEnd, line),
     },
     Format {
         markers: &["fatal runtime error: ", "memory allocation of "],

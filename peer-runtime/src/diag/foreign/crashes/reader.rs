@@ -21,6 +21,8 @@ pub(crate) enum Found {
     Revised(Report),
     /// The report was Python's way to obey a signal, and is no crash.
     Withdrawn,
+    /// A line that begins with `Error: `. It is no report, but Rust prints it when `main` has returned an error.
+    ErrorLine,
 }
 
 #[derive(Debug, Default)]
@@ -99,6 +101,9 @@ impl Reader {
         let whole = text.trim_end();
         if self.continue_report(whole, found) || !markers.iter().any(|marker| os::contains(line, marker)) {
             return;
+        }
+        if whole.starts_with("Error: ") {
+            found(Found::ErrorLine);
         }
         let begun = FORMATS.iter().find_map(|format| {
             let mut splits =

@@ -64,15 +64,12 @@ impl Report {
     /// Whether a process that dies of this crash ends with `exit`.
     pub(crate) fn explains(&self, exit: &Reason) -> bool {
         let is_abort = *exit == Reason::Killed(rustix::process::Signal::ABORT.as_raw());
-        // A shell reports the signal of its last command as 128 plus the signal's number.
-        let is_crash = exit.is_crash_signal()
-            || matches!(exit, Reason::Exited(status @ 129..) if Reason::Killed(status - 128).is_crash_signal());
         match self.kind {
             Kind::Panic => is_abort || *exit == Reason::Exited(101),
             Kind::Exception | Kind::Sanitizer if self.fate == Fate::Survives => false,
             Kind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
             Kind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
-            Kind::Abort | Kind::Child => is_crash,
+            Kind::Abort | Kind::Child => exit.shows_crash_signal(),
         }
     }
 

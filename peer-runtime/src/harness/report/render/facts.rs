@@ -71,6 +71,7 @@ mod tests {
     use crate::harness::outcome::node_facts::Readings;
     use crate::os::limits::{Limits, Listener};
     use crate::scope::Line;
+    use crate::scope::LineKind;
 
     const UNTIL: Duration = Duration::from_secs(9);
 
@@ -89,7 +90,7 @@ mod tests {
             node: node.to_owned(),
             text: text.to_owned(),
             is_shown: false,
-            kind: crate::scope::LineKind::Output,
+            kind: if text.starts_with("[peer]") { LineKind::Note } else { LineKind::Output },
         };
         NodeFacts::of(&Readings::default(), &nodes(), &output.iter().map(line).collect::<Vec<_>>(), UNTIL)
     }
