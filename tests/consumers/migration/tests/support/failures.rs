@@ -258,8 +258,8 @@ fn an_unrecognised_libtest_is_named_and_hides_no_crash() {
 }
 
 #[test]
-fn a_stripped_executable_hides_no_crash() {
-    let copy = changed_copy(r#"strip "$1""#);
+fn a_stripped_and_renamed_executable_hides_no_crash() {
+    let copy = changed_copy(r#"strip "$1" && cp "$1" "$(dirname "$1")/renamed""#).with_file_name("renamed");
     for test in ["failures::passes_after_a_crash", "a_thread_loses_its_server"] {
         let ran = run_executable(&copy, &[test]);
         assert!(ran.code == Some(101) && ran.text.contains("killed by signal 11 (SIGSEGV)"), "{}", ran.text);
