@@ -81,7 +81,7 @@ mod sharing {
 fn a_warning_fails_a_strict_test_and_says_how_to_allow_it() {
     for test in ["strict", "group::inheriting", "sharing::strict"] {
         let ran = run(driven!(test).env("NEXTEST_EXECUTION_MODE", "process-per-test")).failed();
-        ran.says(&["panicked at tests/incidents/strict.rs", "`allow = [\"panic\"]`", "peer::Warning::Panic"]);
+        ran.says(&["panicked at tests/incidents/strict.rs", "allow = [\"panic\"]", "peer::Warning::Panic"]);
     }
 }
 
@@ -121,6 +121,7 @@ async fn unexpected_ends(nodes: Nodes) -> peer::Result {
     tool.wait_for_line("up").await?;
     until("the exit", async || format!("{tool:?}").contains("Down(")).await;
     nodes[0].call(panic_in_background, ()).await?;
+    nodes[0].call(panic_in_background, ()).await?;
     nodes[0].cast(support::kill_yourself, ());
     nodes[0].gone().await;
     Ok(())
@@ -130,7 +131,7 @@ async fn unexpected_ends(nodes: Nodes) -> peer::Result {
 fn an_end_that_the_test_did_not_really_expect_is_a_warning() {
     let text = run(&mut driven!("unexpected_ends")).passed().text();
     says(&text, &["(SIGBUS); the test learned only that the start had failed", "exit status 4: up; the test neither"]);
-    says(&text, &["` panicked at tests/incidents/strict.rs"]);
+    says(&text, &["` panicked at tests/incidents/strict.rs", "no quorum (at least 2 times)"]);
     assert_eq!(text.matches("(SIGSEGV); the test tried to end it in another way").count(), 2, "{text}");
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn answer<L: Look>(look: L) -> Result<Answer<L::Found>, String> {
     let outer = if type_name::<L>().starts_with(OPTION) { "Some" } else { "Ok" };
     let unclear = match inner_bool(&found) {
         Some(true) => None,
-        Some(false) => return Err("it returned `false`".to_owned()),
+        Some(false) => return Err(format!("it returned `false` inside `{outer}`")),
         None if name.starts_with(RESULT) && variant(&found) == variant(&Err::<(), ()>(())) => {
             return Err(format!("it returned `{outer}(Err(..))`"));
         }

@@ -145,7 +145,7 @@ impl fmt::Display for Judged {
         }
         f.write_str(match self.concern() {
             Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
-            Some(Concern::InFinalStop) => "; the stop of the other peers may have caused this",
+            Some(Concern::InFinalStop) => "; this happened after the test had ended",
             Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
             Some(Concern::Unlinked) => "; it is not linked to a test",
             Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",

@@ -80,7 +80,9 @@ impl Warning {
         let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
         let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
         let (names, calls) = (names.join(", "), calls.join(" and "));
-        format!("strict mode forbids warnings; to expect this, add `allow = [{names}]` to the test, or call {calls}")
+        format!(
+            "strict mode forbids warnings; to expect this, call {calls}, or write `#[peer_test(allow = [{names}])]`"
+        )
     }
 
     /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.

@@ -32,7 +32,7 @@ pub(super) struct Announcements {
     survived: HashSet<String>,
     /// The last Rust panic with a new site.
     panic: Option<Arc<PrintedCrash>>,
-    /// When the process last printed a line like the error of Rust's `main`, before that request.
+    /// When the process last printed a line like the error of Rust's `main`.
     error_line: Option<Instant>,
     /// When the process last announced that it may end.
     may_end: Option<Instant>,
@@ -62,8 +62,8 @@ impl Announcements {
                     *printed.report.lock() = Some(report);
                 }
                 (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
-                (Found::ErrorLine, _) if !self.is_asked => self.error_line = Some(Instant::now()),
-                (Found::ErrorLine, _) | (_, None) => {}
+                (Found::ErrorLine, _) => self.error_line = Some(Instant::now()),
+                (_, None) => {}
             }
         }
         begun
@@ -140,7 +140,7 @@ impl Announcements {
     /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
     /// is a normal result.
     pub(super) fn has_failed_unasked(&self, exit: &Reason) -> bool {
-        !self.is_asked && exit.is_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line)
+        !self.is_asked && (exit.is_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line))
     }
 
     fn is_doomed_by(&self, report: &Report) -> bool {
@@ -175,6 +175,14 @@ mod tests {
         late.read(Source::Stderr, MAIN.as_bytes());
         late.halt();
         assert!(!late.announce(&PANICKED) && late.fatal(&PANICKED).is_some());
+    }
+
+    #[test]
+    fn an_error_in_the_log_does_not_announce_a_failure_of_the_stop() {
+        let mut announcements = after("Error: bad request\n");
+        assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
+        announcements.ask_to_end();
+        assert!(!announcements.has_failed_unasked(&Reason::Exited(1)));
     }
 
     #[test]

@@ -139,14 +139,9 @@ impl Peers {
         .collect()
     }
 
-    /// Makes all peers end with the scope.
-    pub(super) fn end_survival(&self) {
-        self.entries.lock().iter_mut().for_each(|entry| entry.survives = false);
-    }
-
-    /// The peers that end with the scope, and are not down.
-    pub(super) fn ending_with_scope(&self) -> Vec<Arc<Incarnation>> {
-        self.running(|entry| !entry.survives)
+    /// The peers that are about to be stopped, and are not down.
+    pub(super) fn stopping(&self, with_survivors: bool) -> Vec<Arc<Incarnation>> {
+        self.running(|entry| with_survivors || !entry.survives)
     }
 
     /// The peers to which a handle exists outside the scope.
@@ -194,15 +189,15 @@ impl Peers {
         self.running(|entry| entry.is_linked)
     }
 
-    fn running(&self, is_wanted: fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
+    fn running(&self, is_wanted: impl Fn(&&PeerEntry) -> bool) -> Vec<Arc<Incarnation>> {
         let entries = self.entries.lock();
         entries.iter().filter(is_wanted).map(|entry| entry.peer.current()).filter(|it| !it.life.is_down()).collect()
     }
 
-    /// Finds the peers that have already begun to exit by themselves. The peers are queried immediately; the future
+    /// Finds the linked peers, or all peers, that have already begun to exit by themselves. The peers are queried immediately; the future
     /// completes once the processes of the exiting peers are gone.
-    pub(super) fn ending(&self) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
-        let peers = self.running(|entry| entry.is_linked || !entry.survives);
+    pub(super) fn ending(&self, with_survivors: bool) -> impl Future<Output = Vec<Arc<Incarnation>>> + Send + use<> {
+        let peers = self.running(|entry| entry.is_linked || with_survivors);
         let asked: Vec<_> = peers.into_iter().map(|peer| (peer.life.confirm(), peer)).collect();
         async {
             let mut ending = Vec::new();

@@ -86,10 +86,21 @@ fn is_missing_in_report(judged: &Judged) -> bool {
 
 /// Returns a line for each distinct incident, up to a limit for each kind.
 fn lines(incidents: &[Judged]) -> Vec<String> {
+    // Repetitions of a printed report may differ in a port or an id. Their line has their number.
+    let key = |it: &Judged| match &it.incident {
+        Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
+        _ => None,
+    };
+    let mut repetitions = HashMap::new();
+    incidents.iter().filter_map(key).for_each(|key| *repetitions.entry(key).or_insert(0) += 1);
     let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
-    for (line, kind) in incidents.iter().map(|it| (it.to_string(), it.kind())) {
-        if seen.insert(line.clone()) && *counts.entry(kind).and_modify(|count| *count += 1).or_insert(1) <= SHOWN {
-            lines.push(line);
+    for incident in incidents {
+        let (line, key) = (incident.to_string(), key(incident));
+        let times = key.as_ref().map(|key| repetitions[key]).filter(|times| *times > 1);
+        if seen.insert(key.unwrap_or_else(|| line.clone()))
+            && *counts.entry(incident.kind()).and_modify(|count| *count += 1).or_insert(1) <= SHOWN
+        {
+            lines.push(line + &times.map(|times| format!(" (at least {times} times)")).unwrap_or_default());
         }
     }
     let left_out = seen.len() - lines.len();

@@ -66,9 +66,10 @@ impl Scope {
         Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
     }
 
-    /// Waits until all linked peers that have begun to exit are gone, so that all their crashes are recorded.
+    /// Waits until the peers that have begun to exit are gone, so that all their crashes are recorded. In a test, this
+    /// covers only the linked peers.
     pub(crate) async fn finish_crashes(&self) {
-        for peer in self.0.peers.ending().await {
+        for peer in self.0.peers.ending(!self.is_test()).await {
             peer.life.wait_gone().await;
         }
     }
@@ -81,7 +82,7 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
-        let too_late = self.prepare_stop(too_late).await;
+        let too_late = self.prepare_stop(false, too_late).await;
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
@@ -103,24 +104,24 @@ impl Scope {
 
     /// Stops all peers, including those that were to outlive the scope.
     pub(in crate::scope) async fn stop_survivors(&self) {
-        self.0.peers.end_survival();
-        let too_late = self.prepare_stop(Box::pin(std::future::pending())).await;
+        let too_late = self.prepare_stop(true, Box::pin(std::future::pending())).await;
         self.stop(self.0.peers.all(), too_late).await;
     }
 
     /// Lets the crashes that have begun run their course, so that the stop neither hides them nor takes the blame.
     /// Returns `too_late`, or a replacement if it has completed.
-    async fn prepare_stop<'a>(&self, mut too_late: TooLate<'a>) -> TooLate<'a> {
+    async fn prepare_stop<'a>(&self, with_survivors: bool, mut too_late: TooLate<'a>) -> TooLate<'a> {
         // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
         // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
         // although it exited after `since`, so its crash would be blamed on the end of the scope.
-        let (ending, since) = (self.0.peers.ending(), Instant::now());
+        let (ending, since) = (self.0.peers.ending(with_survivors), Instant::now());
         // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the peers
         // that outlive it.
         let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
-        let others = ending.into_iter().chain(self.0.peers.survivors().into_iter().map(|peer| peer.current));
+        let spared = self.0.peers.survivors().into_iter().filter(|_| !with_survivors);
+        let others = ending.into_iter().chain(spared.map(|peer| peer.current));
         self.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
-        let stopping = self.0.peers.ending_with_scope();
+        let stopping = self.0.peers.stopping(with_survivors);
         let peers: Vec<&Incarnation> = stopping.iter().map(Arc::as_ref).collect();
         unless_too_late(&mut too_late, origin::come_to_rest(&peers)).await;
         peers.into_iter().for_each(Incarnation::ask_to_end);

@@ -19,8 +19,8 @@ pub(super) enum Rest {
     Traceback,
     /// A line that begins with `SUMMARY: ` has the message, with the source location.
     Summary,
-    /// The report counts only if Node.js prints its version behind it, as it does when it exits for an error.
-    NodeVersion,
+    /// Healthy servers print such lines, too. The report counts only if a line with this beginning follows soon.
+    Proof(&'static str),
 }
 
 /// A line, split at the marker of a format.
@@ -81,7 +81,9 @@ pub(super) const FORMATS: &[Format] = &[
     // Go
     Format {
         markers: &["panic: ", "fatal error: ", "SIGSEGV: segmentation violation"],
-        parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line),
+        parse: |line| {
+            line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
+        },
     },
     Format { markers: &["http: panic serving "], parse: |line| whole_if(true, Exception, Survives, line) },
     // Java
@@ -102,15 +104,24 @@ pub(super) const FORMATS: &[Format] = &[
     // Python
     Format {
         markers: &["Traceback (most recent call last):"],
-        parse: |line| line.before.is_empty().then(|| (Report::new(Exception, Survives, ""), Rest::Traceback)),
+        parse: |line| {
+            let is_first = matches!(line.before, "" | "  + Exception Group ");
+            is_first.then(|| (Report::new(Exception, Survives, ""), Rest::Traceback))
+        },
     },
     Format { markers: &["Fatal Python error: "], parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line) },
-    // Node.js
+    // Node.js, which prints its version when it exits for an error
     Format {
         markers: &["Error: ", "Error [", "UnhandledPromiseRejection: "],
         parse: |line| {
             let is_class = line.before.chars().all(|c| c.is_ascii_alphanumeric());
-            is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::NodeVersion))
+            is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("Node.js v")))
+        },
+    },
+    Format {
+        markers: &["(Use `node --trace-uncaught"],
+        parse: |_| {
+            Some((Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"), Rest::Proof("Node.js v")))
         },
     },
     // Shells

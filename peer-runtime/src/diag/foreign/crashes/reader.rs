@@ -126,10 +126,10 @@ impl Reader {
 
     fn begin(&mut self, report: Report, rest: Rest, found: &mut dyn FnMut(Found)) {
         let stage = match (self.open.as_ref().map(|open| open.stage), rest) {
-            // A line that merely looks like an error of Node.js must not interrupt another report.
-            (Some(Stage::Awaiting(Rest::Summary) | Stage::AfterSummary(_)), Rest::NodeVersion) => return,
+            // A line that merely looks like an error must not interrupt another report.
+            (Some(Stage::Awaiting(Rest::Summary) | Stage::AfterSummary(_)), Rest::Proof(_)) => return,
             (Some(Stage::AfterAbort), _) if report.kind == Kind::Abort => return,
-            (Some(Stage::AfterTraceback { is_chained: true }), Rest::Traceback) | (_, Rest::NodeVersion) => {
+            (Some(Stage::AfterTraceback { is_chained: true }), Rest::Traceback) | (_, Rest::Proof(_)) => {
                 Some(Stage::Awaiting(rest))
             }
             (_, Rest::MessageAndLocation) => Some(Stage::Awaiting(rest)),
@@ -145,7 +145,7 @@ impl Reader {
         let lines_left = match stage {
             Some(Stage::AfterAbort) => 1,
             Some(Stage::Awaiting(Rest::MessageAndLocation)) => 2,
-            Some(Stage::Awaiting(Rest::NodeVersion)) => 100,
+            Some(Stage::Awaiting(Rest::Proof(_))) => 100,
             _ => LINES,
         };
         self.open = stage.map(|stage| Open { report, stage, lines_left });
@@ -162,6 +162,9 @@ impl Reader {
 impl Open {
     fn add(&mut self, line: &str, found: &mut dyn FnMut(Found)) -> IsTaken {
         let Self { report, stage, lines_left } = self;
+        // Python prints the traceback of an exception group behind a border.
+        let is_traceback = matches!(stage, Stage::Awaiting(Rest::Traceback) | Stage::Frames);
+        let line = line.strip_prefix("  | ").filter(|_| is_traceback).unwrap_or(line);
         match *stage {
             Stage::Awaiting(Rest::Message) => {
                 report.set_message(line);
@@ -175,13 +178,10 @@ impl Open {
                 found(Found::New(report.clone()));
                 return true;
             }
-            Stage::Awaiting(Rest::NodeVersion) => {
-                let is_version = line.starts_with("Node.js v") && line.split(' ').count() == 2;
-                if is_version {
-                    *lines_left = 0;
-                    found(Found::New(report.clone()));
-                }
-                return is_version;
+            Stage::Awaiting(Rest::Proof(start)) if line.starts_with(start) => {
+                *lines_left = 0;
+                found(Found::New(report.clone()));
+                return true;
             }
             // Only an exception that has reached the outermost code of the program ends it.
             Stage::Awaiting(Rest::Traceback) if line.starts_with(' ') => {

@@ -26,6 +26,13 @@ fn read(text: &str) -> Vec<Report> {
 
 const ASAN: &str = "==7==ERROR: AddressSanitizer: heap-use-after-free on address 0x60\n    #0 0x55 in main a.c:5\n";
 const ASAN_SUMMARY: &str = "SUMMARY: AddressSanitizer: heap-use-after-free a.c:5 in main\nShadow bytes:\n";
+const GROUP: &str = "  + Exception Group Traceback (most recent call last):
+  |   File \"kv.py\", line 6, in <module>
+  | ExceptionGroup: unhandled errors in a TaskGroup (1 sub-exception)
+  +-+---------------- 1 ----------------
+    | Traceback (most recent call last):
+    |   File \"kv.py\", line 3, in vote
+    | KeyError: 1";
 
 #[test]
 fn each_format_gives_one_report() {
@@ -63,6 +70,8 @@ fn each_format_gives_one_report() {
         (python("<module>") + "KeyError: 1\n", Exception, MayEnd, "KeyError: 1"),
         (python("_bootstrap_inner") + "KeyError: 1\n", Exception, Survives, "KeyError: 1"),
         (python("serve") + chain + &python("<module>") + "OSError: 2", Exception, MayEnd, "OSError: 2"),
+        (GROUP.into(), Exception, MayEnd, "(1 sub-exception)"),
+        ("x\n(Use `node --trace-uncaught ...` to show where)\n\nNode.js v20.20.2".into(), Exception, MayEnd, "`Error`"),
         ("^\n\nTypeError: x is null\n    at kv.js:1:3\n\nNode.js v20.20.2".into(), Exception, MayEnd, "x is null"),
         ("Segmentation fault (core dumped)".into(), Child, Survives, "dumped)"),
         ("run.sh: line 3:  927 Aborted                 ./kv".into(), Child, Survives, "./kv"),
@@ -108,6 +117,7 @@ fn the_output_of_a_healthy_server_has_no_report() {
         "LOG:  server process (PID 7) was terminated by signal 15: Terminated",
         "received signal: 6 peers left\nworker 3 ended: signal: 9 (SIGKILL)",
         "ERROR: query 7: runtime error: division by zero",
+        "panic: none so far",
         "WARNING: InputSanitizer: removed a tag",
         "kv.c:1:10: fatal error: raft.h: No such file or directory",
         "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\nKeyboardInterrupt",

@@ -181,7 +181,9 @@ fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
             let who = if exits.len() == 1 { "a node" } else { "nodes" };
             Cause::new(format!("({place}) passed, but {who} crashed unnoticed"), &problem.to_string())
         }
-        Some(Problem::Warned { .. }) => Cause::new(format!("({place}) is strict, and has warnings"), &text(problem)),
+        Some(Problem::Warned { .. }) => {
+            Cause::new(format!("({place}) has warnings, which `strict` and `PEER_STRICT` forbid"), &text(problem))
+        }
         Some(Problem::NotRun(error)) => bare(format!("({place}) could not run: {error}")),
     }
 }

@@ -410,7 +410,9 @@ fn tool_2_is_wrong() {
 #[test]
 fn the_exit_status_of_a_tool_is_not_blamed() {
     let ran = run(&["tool_1", "tool_2"]);
-    assert!(ran.code == Some(101) && !ran.text.contains("went down"), "{}", ran.text);
+    // The only mention is the warning at the exit.
+    assert!(ran.code == Some(101) && ran.text.matches("went down").count() == 1, "{}", ran.text);
+    assert!(ran.text.contains("no match; the test neither requested nor read this exit"), "{}", ran.text);
 }
 
 #[test]
