@@ -23,7 +23,8 @@ fn reply<T>(value: T) -> impl Future<Output = Result<T, String>> {
 #[ignore = "other tests run it"]
 async fn panic_under_faults(nodes: Nodes) -> peer::Result {
     let workload = async {
-        nodes[0].call(panic_in_background, ()).await?;
+        // The nemesis also has to notice a panic that comes before its first look.
+        peer::block_on(nodes[0].call(panic_in_background, ()))?;
         pending().await
     };
     playing(&nodes, "pause 1 for 1h").run(Duration::ZERO, workload).await

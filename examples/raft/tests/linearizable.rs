@@ -35,7 +35,7 @@ async fn workload(history: &History<KeyValue>, store: Cluster) -> peer::Result {
     clients.await
 }
 
-#[peer_test(nodes = 3, network, disks, program = STORE, args = |node| arguments(node),
+#[peer_test(nodes = 3, network, disks, strict, program = STORE, args = |node| arguments(node),
     ready = Ready::Line(READY), timetrap = "30m")]
 async fn the_store_is_linearizable(nodes: Nodes) -> peer::Result {
     let seconds = std::env::var("NEMESIS_SECONDS").map_or(Ok(20), |seconds| seconds.parse())?;

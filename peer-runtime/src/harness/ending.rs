@@ -99,6 +99,7 @@ fn conclude(status: c_int) {
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
     let ending = remaining.iter().map(|scope| (scope, runs_tests)).chain(unfinished.iter().map(|scope| (scope, false)));
+    // After a failure, as after a skip, only the peers matter, and not the checks that were cut short.
     let all = conclude_together(ending.collect(), if has_failed { Ended::Skipped } else { Ended::Passed });
     report::flush_live();
     all.into_iter().for_each(print);

@@ -16,7 +16,7 @@ pub(super) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     scope: &Scope,
     is_over: O,
 ) -> impl Future<Output = Option<Judged>> + use<F, O> {
-    let watch = |node: &Peer| Box::pin(failure_of(node.clone(), beginning(node), scope.clone(), is_over())) as _;
+    let watch = |node: &Peer| Box::pin(failure_of(node.clone(), beginning(node, scope), scope.clone(), is_over())) as _;
     let mut watches: Pending<Option<Judged>> = nodes.iter().map(watch).collect();
     async move {
         while let Some(failure) = io_thread::next(&mut watches).await {
@@ -28,10 +28,12 @@ pub(super) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
     }
 }
 
-/// The time from which the incidents of `node` count. A crash counts from which the node is still down.
-fn beginning(node: &Peer) -> Instant {
-    let now = Instant::now();
-    node.current().life.unexpected_exit().map_or(now, |exit| exit.at.min(now))
+/// The time from which the incidents of `node` count: the start of its current process, or of the test if that is later.
+/// A crash from which the node is still down counts in any case.
+fn beginning(node: &Peer, test: &Scope) -> Instant {
+    let process = node.current();
+    let since = process.identity.since.max(test.since());
+    process.life.unexpected_exit().map_or(since, |exit| exit.at.min(since))
 }
 
 async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Future<Output = ()>) -> Option<Judged> {

@@ -31,7 +31,7 @@ pub(crate) struct Identity {
     #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(super) directory: Option<OsString>,
     /// When the process was spawned.
-    pub(super) since: Instant,
+    pub(crate) since: Instant,
     /// The full name. The origin guesses it until the node reports it.
     pub(super) node: Mutex<String>,
     /// The process id. If the node is started through a command prefix, this is the id of the prefix process until the
