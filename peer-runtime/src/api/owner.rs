@@ -11,6 +11,7 @@ use peer_node::api::mailbox::Message;
 
 use crate::api::incidents::Incidents;
 use crate::api::observation::Observations;
+#[cfg(feature = "faults")]
 use crate::diag::caveat::Caveat;
 #[cfg(feature = "faults")]
 use crate::diag::fault_band::FaultBand;
@@ -41,6 +42,8 @@ pub(crate) enum PeerEvent<'a> {
     Crashed(String),
     /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
     /// The warning is printed even if the test passes.
+    #[cfg(feature = "faults")]
+    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "only a simulated disk sends it"))]
     Caveat(Caveat),
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.

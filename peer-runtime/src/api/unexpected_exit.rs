@@ -38,6 +38,7 @@ impl UnexpectedExit {
     }
 
     /// Whether this is a crash of which the test knows nothing.
+    #[cfg(feature = "test")]
     pub(crate) fn is_unknown_crash(&self) -> bool {
         self.plain_verdict(Instant::now()) == Verdict::Fails(None)
     }

@@ -169,6 +169,7 @@ impl Life {
     }
 
     /// If the process has begun to exit, waits until the peer is gone.
+    #[cfg(feature = "faults")]
     pub(crate) async fn finish_crash(&self) {
         if !self.confirm().await {
             self.wait_gone().await;

@@ -12,6 +12,7 @@ use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
 use super::{program, route};
+#[cfg(feature = "faults")]
 use crate::api::incident::Incident;
 use crate::api::incidents::Incidents;
 use crate::api::observation::{self, Observation};
@@ -34,6 +35,7 @@ impl PeerEvents for Scope {
             }
             #[cfg(feature = "faults")]
             PeerEvent::Band(band) => self.add_band(band),
+            #[cfg(feature = "faults")]
             PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
             PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
