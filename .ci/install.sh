@@ -133,7 +133,7 @@ install_programs() {
     command -v javac >/dev/null || missing+=(default-jdk-headless)
     command -v go >/dev/null || missing+=(golang-go)
     command -v node >/dev/null || missing+=(nodejs)
-    command -v nats-server >/dev/null || missing+=(nats-server)
+    [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
     command -v gdb >/dev/null || missing+=(gdb)
     command -v strace >/dev/null || missing+=(strace)
     command -v valgrind >/dev/null || missing+=(valgrind)

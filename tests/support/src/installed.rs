@@ -11,6 +11,8 @@ pub fn installed(program: &str, package: &str) -> PathBuf {
 pub fn installed_by(program: &str, install: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
+    // An ordinary user's `PATH` lacks the folder of daemons.
+    folders.push("/usr/sbin".into());
     // Debian installs each version of PostgreSQL in a folder of its own, outside of `PATH`.
     let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     folders.extend(versions.map(|entry| entry.path().join("bin")));
