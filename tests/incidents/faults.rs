@@ -39,6 +39,25 @@ fn a_strict_nemesis_stops_at_the_first_panic() {
     ]);
 }
 
+#[peer_test(nodes = 1, strict)]
+async fn a_strict_nemesis_judges_a_traceback_by_its_last_line(nodes: Nodes) -> peer::Result {
+    let echo = ct_peer!(sh("exec cat").input(Input::Fed)).await?;
+    let workload = async {
+        for last in ["KeyboardInterrupt", "ValueError: no leader"] {
+            let frames = ["  File \"kv.py\", line 2, in serve"; 20];
+            for line in ["Traceback (most recent call last):"].into_iter().chain(frames).chain([last]) {
+                echo.input(format!("{line}\n"))?;
+                echo.next_line().await?;
+            }
+        }
+        pending().await
+    };
+    let nemesis = playing(&[echo.clone(), nodes[0].clone()], "pause 1 for 1h");
+    says(nemesis.run(Duration::ZERO, workload).await.unwrap_err(), &["ValueError: no leader"]);
+    peer::allow(peer::Warning::Panic);
+    Ok(())
+}
+
 #[peer_test(crashes = "ignore")]
 async fn a_node_that_leaves_must_not_crash() -> peer::Result {
     let node = ct_peer!(

@@ -5,11 +5,12 @@ use std::process::Command;
 use std::sync::OnceLock;
 
 use peer::prelude::*;
-use support::{command, driven, example, run};
+use support::{DEADLINE, Ran, command, driven, example, run};
 
 use crate::book::{Verdict, mistake};
 use crate::scenario::{play, server};
-use crate::servers;
+use crate::servers::{self, sh};
+use crate::strict::panic_in_background;
 
 #[test]
 #[ignore = "other tests run it"]
@@ -124,4 +125,72 @@ fn an_own_main_fails_if_it_is_a_test_executable() {
     run(Command::new("cp").args([&example("own_main"), Path::new(&test)])).passed();
     check(|| command(&test), &Verdict::Fails, true);
     check(|| command(example("own_main")), &Verdict::Warns("crash".to_owned()), false);
+}
+
+/// Tests that use one static, in the order of their names.
+mod sharing {
+    use super::*;
+
+    fn shared() -> &'static Peer {
+        SHARED.get_or_init(|| peer::block_on(peer::start(StartOptions::new())).unwrap())
+    }
+
+    #[peer_test(allow = "panic", crashes = "ignore")]
+    #[ignore = "other tests run it"]
+    fn a_lenient_start() {
+        shared();
+    }
+
+    #[peer_test(strict)]
+    #[ignore = "other tests run it"]
+    fn a_strict_start() {
+        shared();
+    }
+
+    #[test]
+    #[ignore = "other tests run it"]
+    fn the_panic() {
+        peer::block_on(shared().call(panic_in_background, ())).unwrap();
+    }
+}
+
+fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
+    run(driven!(first).arg(support::test_name(module_path!(), second)).env("PEER_STRICT", is_strict.to_string()))
+}
+
+#[peer_test]
+fn the_settings_of_the_test_that_starts_a_static_end_with_that_test() {
+    run_both("sharing::a_lenient_start", "sharing::the_panic", true).failed().says(&["no quorum; no test expected"]);
+    run_both("sharing::a_strict_start", "sharing::the_panic", false).passed().says(&["no quorum"]);
+}
+
+/// Two statics of different tests. The second is never idle, and aborts as soon as the first has gone.
+mod dependent {
+    use super::*;
+
+    fn started(script: &str) -> Peer {
+        peer::block_on(peer::start(sh(script).ready(Ready::Line("up")).shutdown(Shutdown::HaltWithin(DEADLINE))))
+            .unwrap()
+    }
+
+    #[test]
+    #[ignore = "other tests run it"]
+    fn database() {
+        SHARED.get_or_init(|| started("echo up; exec sleep 1000"));
+    }
+
+    #[test]
+    #[ignore = "other tests run it"]
+    fn its_client() {
+        static CLIENT: OnceLock<Peer> = OnceLock::new();
+        let pid = SHARED.get().unwrap().os_pid().unwrap();
+        CLIENT
+            .get_or_init(|| started(&format!("trap '' TERM; echo up; while kill -0 {pid}; do :; done; kill -ABRT $$")));
+    }
+}
+
+#[peer_test]
+fn the_statics_of_all_tests_stop_together() {
+    let ran = run_both("dependent::database", "dependent::its_client", false).passed();
+    ran.says(&["SIGABRT", "this happened after the test had ended"]);
 }

@@ -46,11 +46,12 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// Whether the process died from a processor trap, such as a segmentation fault. Such a crash counts as a failure
-    /// even if the peer was asked to stop, or if another node has exited.
+    /// Whether the process died from a processor trap, such as a segmentation fault, or has the status with which a
+    /// shell reports that. Such a crash counts as a failure even if the peer was asked to stop, or if another node has exited.
     #[doc(hidden)]
     pub fn is_trap(&self) -> bool {
         matches!(self, Self::Killed(signal) if os::is_trap(*signal))
+            || matches!(self, Self::Exited(status @ 129..) if os::is_trap(status - 128))
     }
 
     /// Whether the process died from a processor trap, or from another signal that reports its own error, such as

@@ -69,14 +69,14 @@ impl Ending {
         match (&self.requests.stop, &self.exit) {
             // The origin itself stopped the process, because the command that checks its readiness could not run.
             (_, Reason::Stopped) => Cause::Requested,
-            (_, exit) if self.requests.may_end && !exit.is_crash_signal() => Cause::Requested,
+            (_, exit) if self.requests.may_end && !exit.shows_crash_signal() => Cause::Requested,
             _ if self.overtook_requests() => Cause::Crash,
             _ if self.is_by_kill() || self.is_by_signal() => Cause::Requested,
             (None, Reason::Exited(0)) => Cause::Finished,
             (None, _) | (Some(_), Reason::HostLost(_)) => Cause::Crash,
             // `exit` runs the destructors of C libraries while other threads still use those libraries. So a crash
             // signal after the node has begun to halt may not be the node's fault.
-            (Some(stop), exit) if exit.is_crash_signal() && !stop.has_halted => Cause::FailedStop,
+            (Some(stop), exit) if exit.shows_crash_signal() && !stop.has_halted => Cause::FailedStop,
             (Some(_), exit) if GRACEFUL.contains(exit) => Cause::Requested,
             (Some(stop), _) if stop.must_succeed => Cause::FailedStop,
             (Some(stop), exit) if stop.usual.contains(exit) => Cause::Requested,
@@ -89,6 +89,16 @@ impl Ending {
         match &self.requests.stop {
             Some(stop) if !self.is_by_kill() && self.cause() != Cause::Crash => &stop.why,
             _ => &self.exit,
+        }
+    }
+
+    /// Forgets a stop of the test that never reached the process, if the process has crashed meanwhile. SIGKILL may have
+    /// come from the stop itself.
+    pub(crate) fn withdraw_stop(&mut self) {
+        let may_be_crash = matches!(self.exit, Reason::Exited(_) | Reason::Killed(_)) && self.exit != KILLED;
+        let Some(stop) = self.requests.stop.take_if(|stop| may_be_crash && stop.why == Reason::Stopped) else { return };
+        if self.cause() != Cause::Crash {
+            self.requests.stop = Some(stop);
         }
     }
 

@@ -25,7 +25,7 @@ const KEPT: usize = 128;
 
 pub(crate) struct Incidents {
     list: Mutex<List>,
-    added: watch::Sender<()>,
+    changed: watch::Sender<()>,
 }
 
 struct List {
@@ -33,6 +33,8 @@ struct List {
     /// The number of entries at which those that no report needs are removed.
     limit: usize,
     policy: Policy,
+    /// When the test or group that owns the scope ended, and the policy for what its surviving peers do afterwards.
+    afterwards: Option<(Instant, Policy)>,
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
     /// those that were already exiting, and those that were not stopped.
     stops: Vec<(Instant, Vec<Arc<str>>)>,
@@ -56,8 +58,8 @@ struct Entry {
 impl Incidents {
     pub(crate) fn new(policy: Policy) -> Self {
         let (entries, stops, broken_waits, early_receipts) = Default::default();
-        let list = List { entries, limit: 8 * KEPT, policy, stops, broken_waits, early_receipts };
-        Self { list: Mutex::new(list), added: watch::channel(()).0 }
+        let list = List { entries, limit: 8 * KEPT, policy, afterwards: None, stops, broken_waits, early_receipts };
+        Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
     pub(crate) fn policy(&self) -> Policy {
@@ -67,6 +69,12 @@ impl Incidents {
     pub(crate) fn add_policy(&self, policy: Policy) {
         let mut list = self.list.lock();
         list.policy = list.policy.and(policy);
+    }
+
+    /// Records that the owner of the scope has ended. Only `policy` applies to later incidents, because it is chance which
+    /// test starts a peer that all tests share.
+    pub(crate) fn hand_over(&self, policy: Policy) {
+        self.list.lock().afterwards.get_or_insert((Instant::now(), policy));
     }
 
     pub(crate) fn add(&self, incident: Incident) {
@@ -94,7 +102,12 @@ impl Incidents {
         let (added, policy) = (Instant::now(), Policy::default());
         list.entries.push(Entry { incident, added, policy, in_check, is_settled: false });
         drop(list);
-        self.added.send_replace(());
+        self.notify();
+    }
+
+    /// Wakes those who watch the list, because an incident is new or has changed.
+    pub(crate) fn notify(&self) {
+        self.changed.send_replace(());
     }
 
     pub(crate) fn raise(&self, doubt: Doubt) -> Caveat {
@@ -194,10 +207,10 @@ impl Incidents {
         self.list.lock().printed().cloned().collect()
     }
 
-    /// Returns a receiver that is notified of each new incident.
+    /// Returns a receiver that is notified of each new or changed incident.
     #[cfg(feature = "faults")]
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
-        self.added.subscribe()
+        self.changed.subscribe()
     }
 }
 
@@ -218,11 +231,13 @@ impl List {
     }
 
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
+        let afterwards = self.afterwards.filter(|(since, _)| entry.added > *since).map(|(_, policy)| policy);
         let is_late = match &entry.incident {
             Incident::Exit(exit) => self.is_late(exit),
+            _ if afterwards.is_some() => false,
             other => other.node().and_then(|node| self.broken_waits.get(node)).is_some_and(|at| *at <= entry.added),
         };
-        let policy = self.policy.and(entry.policy).and(policy);
+        let policy = afterwards.unwrap_or(self.policy).and(entry.policy).and(policy);
         let verdict = match entry.in_check {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
             None => entry.incident.verdict(is_late, context, policy),

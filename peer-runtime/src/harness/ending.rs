@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use peer_base::diag::libraries::libtest;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{name, threads};
+use peer_base::util::{io_thread, name, threads};
 
 use super::event::Note;
 use super::outcome::{Consequences, Ended, Problem};
@@ -123,6 +123,9 @@ fn runs_tests(has_peers: bool) -> bool {
 
 /// Ends the scopes concurrently. Each comes with whether its peers are to be stopped.
 fn conclude_together(scopes: Vec<(&Scope, bool)>, ended: Ended) -> Vec<Consequences> {
+    for (scope, _) in scopes.iter().filter(|(_, stops)| *stops) {
+        io_thread::handle().block_on(scope.prepare_last_stop());
+    }
     let conclude = |(scope, stops): (&Scope, bool)| {
         Consequences::of(scope.conclude(if stops { Occasion::RunEnded } else { Occasion::Exit }).incidents, ended)
     };

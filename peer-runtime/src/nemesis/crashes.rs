@@ -4,8 +4,9 @@ use std::time::Instant;
 
 use peer_base::util::io_thread::{self, Pending};
 
-use crate::api::incident::Judged;
+use crate::api::incident::{Incident, Judged};
 use crate::api::verdict::Context;
+use crate::diag::foreign::crashes::Kind;
 use crate::origin::Peer;
 use crate::scope::Scope;
 
@@ -42,7 +43,8 @@ async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Futur
     let (name, incidents) = (&*process.identity.name, process.incidents());
     let first = || {
         let failures = incidents.judged(since, Context::Nemesis, test.incidents().policy()).into_iter();
-        failures.filter(|it| it.fails() && it.incident.node() == Some(name)).min_by_key(|it| it.kind().is_some())
+        let own = failures.filter(|it| it.fails() && it.incident.node() == Some(name) && !is_unfinished(&it.incident));
+        own.min_by_key(|it| it.kind().is_some())
     };
     // A report may be the beginning of a crash, and the workload may be about to read an exit or to receive a panic.
     let settled = async || {
@@ -50,7 +52,7 @@ async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Futur
         io_thread::run(io_thread::arrived()).await;
         first()
     };
-    let mut added = incidents.subscribe();
+    let mut changes = incidents.subscribe();
     loop {
         if first().is_some()
             && let Some(failure) = settled().await
@@ -58,8 +60,14 @@ async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Futur
             return Some(failure);
         }
         tokio::select! {
-            _ = added.changed() => {}
+            _ = changes.changed() => {}
             () = &mut is_over => return settled().await,
         }
     }
+}
+
+/// Whether this is a traceback without its last line, which may show that it is only a `KeyboardInterrupt`.
+fn is_unfinished(incident: &Incident) -> bool {
+    let Incident::Printed(printed) = incident else { return false };
+    printed.report().is_none_or(|report| report.kind == Kind::Exception && report.message.is_empty())
 }

@@ -44,13 +44,15 @@ impl Announcements {
         Self { node, pid, crashes, streams, is_asked, newest, has_halted, survived, panic, error_line, may_end }
     }
 
-    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun.
-    pub(super) fn read(&mut self, source: Source, bytes: &[u8]) -> Vec<Arc<PrintedCrash>> {
+    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun, or `None`
+    /// if no report has begun or changed.
+    pub(super) fn read(&mut self, source: Source, bytes: &[u8]) -> Option<Vec<Arc<PrintedCrash>>> {
         let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
         match bytes {
             [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
             _ => self.streams[stream].0.read(bytes, &mut |found| all.push(found)),
         }
+        let has_found = !all.is_empty();
         for found in all {
             match (found, self.streams[stream].1.clone()) {
                 (Found::New(report), _) => {
@@ -66,7 +68,7 @@ impl Announcements {
                 (_, None) => {}
             }
         }
-        begun
+        has_found.then_some(begun)
     }
 
     fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
@@ -197,7 +199,7 @@ mod tests {
         let mut announcements = after(MAIN);
         assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
         (announcements.may_end, announcements.panic) = (None, None);
-        assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).len(), 1);
+        assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).unwrap().len(), 1);
         assert!(!announcements.may_end() && !announcements.may_be_panicking());
     }
 

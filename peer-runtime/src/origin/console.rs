@@ -83,8 +83,9 @@ impl Console {
     }
 
     fn find_crashes(&self, source: Source, bytes: &[u8]) {
-        let begun = self.announcements.lock().read(source, bytes);
+        let Some(begun) = self.announcements.lock().read(source, bytes) else { return };
         begun.into_iter().for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
+        self.owner.incidents().notify();
     }
 
     fn write(&self, source: Source, bytes: &[u8]) {

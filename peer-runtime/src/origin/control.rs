@@ -154,10 +154,11 @@ impl Control {
         let is_server = self.peer.identity.kind != PeerKind::Tool && self.peer.life.state() == PeerState::Running;
         let (announcements, exit) = (self.peer.console.announcements.lock(), &ending.exit);
         ending.is_announced = announcements.announce(exit) || is_server && announcements.has_failed_unasked(exit);
-        // The process has failed while the stop was still waiting for it to become idle.
-        let is_failure = matches!(exit, Reason::Exited(1..)) && !announcements.is_asked();
-        ending.requests.stop.take_if(|stop| is_failure && stop.why == Reason::Stopped);
-        if let Some(printed) = announcements.fatal(exit).filter(|_| ending.cause() != Cause::Requested) {
+        // A stop may still have been waiting for the process to become idle.
+        if !announcements.is_asked() {
+            ending.withdraw_stop();
+        }
+        if let Some(printed) = announcements.fatal(&ending.exit).filter(|_| ending.cause() != Cause::Requested) {
             printed.is_fatal.store(true, Ordering::Release);
         }
     }

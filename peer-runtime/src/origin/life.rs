@@ -81,7 +81,7 @@ impl Life {
     /// Whether the process has ended while a fault allowed that.
     #[cfg(feature = "faults")]
     pub(crate) fn has_left(&self) -> bool {
-        self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.is_crash_signal())
+        self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.shows_crash_signal())
     }
 
     pub(super) fn status(&self) -> Status {

@@ -15,7 +15,7 @@ const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
 
 /// Returns the exits of a healthy process after a stop, besides status 0 and SIGTERM.
 pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
-    let runs = |program| identity.command_line.iter().any(|word| word.to_string_lossy().contains(program));
+    let runs = |program| identity.command_line.iter().any(|word| names(&word.to_string_lossy(), program));
     let habits = HABITS.into_iter().filter(|(program, _)| runs(*program)).map(|(_, status)| Reason::Exited(status));
     let of_shutdown = match identity.options.shutdown {
         Shutdown::Signal(signal, _) => Some(deaths_by(signal)),
@@ -24,6 +24,11 @@ pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
         _ => None,
     };
     habits.chain(of_shutdown.into_iter().flatten()).collect()
+}
+
+/// Whether this part of a command line is the path of `program`, or a script that has this path as a word.
+fn names(text: &str, program: &str) -> bool {
+    text.split([' ', '\n', '"', '\'']).any(|word| !word.starts_with('-') && word.rsplit('/').next() == Some(program))
 }
 
 /// Asks the process to stop for the reason `why`. Returns whether the request could be sent.
@@ -57,4 +62,17 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
     peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_program_itself_has_its_habit() {
+        let is_nats = |text| names(text, "nats-server");
+        assert_eq!(["nats-server", "/usr/sbin/nats-server", "exec './nats-server' -p 1"].map(is_nats), [true; 3]);
+        let others = ["--nats-server-url=x", "/src/nats-server/target/client", "--url=nats://nats-server"];
+        assert_eq!(others.map(is_nats), [false; 3]);
+    }
 }

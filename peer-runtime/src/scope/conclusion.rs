@@ -6,18 +6,19 @@ use peer_base::util::{io_thread, threads};
 use peer_node::diag::error::Error;
 
 use super::handle::Scope;
-use super::survivors;
+use super::{root, survivors};
 use crate::api::incident::Judged;
 use crate::api::options::Crashes;
 use crate::api::verdict::{Context, Verdict};
-use crate::api::warning::Policy;
+use crate::api::warning::{Policy, Warning};
 
 /// Why a scope ends.
 pub(crate) enum Occasion<'a> {
     /// Its test or group has ended, for the reason `why`. The linked peers stop, and are killed once `too_late`
     /// completes.
     OwnerEnded { why: &'a str, too_late: Pin<Box<dyn Future<Output = ()> + Send + 'a>> },
-    /// An executable with tests is exiting. All peers stop, including those that have outlived their test.
+    /// An executable with tests is exiting. All peers stop, including those that have outlived their test. Call
+    /// [`Scope::prepare_last_stop`] on all scopes first.
     RunEnded,
     /// The process is exiting, and leaves the peers to the keeper.
     Exit,
@@ -64,6 +65,9 @@ impl Scope {
         let needed = self.needed_peers();
         let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
         conclusion.incidents = self.incidents().settle(|it| it.verdict != Verdict::Fails(None) && is_of_needed(it));
+        // The last stop of those peers happens during no test, so only this one can allow what that stop causes.
+        let of_stop = [Warning::Stop, Warning::Leak].into_iter().filter(|it| self.incidents().policy().allows(*it));
+        self.incidents().hand_over(root().incidents().policy().allowing(&of_stop.collect::<Vec<_>>()));
         conclusion
     }
 

@@ -31,10 +31,11 @@ const UNFINISHED: &str = "it did not finish";
 /// [`UNLIMITED`](crate::UNLIMITED). The second attempt follows 1 ms after the first. The pause then doubles, up to 100
 /// ms.
 ///
-/// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)` and `Ok(Err(_))`. So the
-/// closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a [warning](crate::Warning::Answer).
-/// So does a more deeply nested `Result`, `Option` or `bool` that this function cannot look into. To receive a `false` or a `None`
-/// as the result, return it in a tuple.
+/// A negative answer inside `Ok` or `Some` also means "not yet": `Ok(false)`, `Some(false)`, `Ok(Err(_))` and
+/// `Ok(Some(false))`, and also `Ok(Ok(false))` if the inner error is a string, a boxed error, or one of this crate or of
+/// `std::io`. So the closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a
+/// [warning](crate::Warning::Answer). So does any other nested `Result`, `Option` or `bool`, because this function cannot
+/// look into it. To receive a `false` or a `None` as the result, return it in a tuple.
 ///
 /// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
 /// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.

@@ -42,3 +42,15 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
     group.share(since, Policy::default().allowing(&[Warning::Panic]));
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
 }
+
+#[test]
+fn a_broken_wait_excuses_no_panic_of_a_peer_after_its_test_has_ended() {
+    let incidents = Incidents::new(Policy::default());
+    incidents.break_wait("kv");
+    panic(&incidents, 1);
+    incidents.hand_over(Policy::default());
+    let ended = Instant::now();
+    while Instant::now() == ended {}
+    panic(&incidents, 2);
+    assert_eq!(lines(&incidents), ["`kv` panicked at src/kv.rs:2:1: no quorum"]);
+}

@@ -64,12 +64,14 @@ fn a_request_explains_only_the_end_that_it_causes() {
         (leaving(Reason::Exited(3)), Cause::Requested),
         (leaving(SEGFAULT), Cause::Crash),
         (leaving(ABORTED), Cause::Crash),
+        (leaving(Reason::Exited(139)), Cause::Crash),
         (stopped(false, false, Reason::Exited(130)), Cause::Requested),
         (stopped(false, false, Reason::Exited(3)), Cause::UnusualStop),
         (stopped(false, false, KILLED), Cause::UnusualStop),
         (announced(stopped(false, false, Reason::Exited(1))), Cause::Crash),
         (stopped(false, false, SEGFAULT), Cause::FailedStop),
         (stopped(false, false, ABORTED), Cause::FailedStop),
+        (stopped(false, false, Reason::Exited(134)), Cause::FailedStop),
         (stopped(false, true, SEGFAULT), Cause::UnusualStop),
         (stopped(false, false, lost()), Cause::Crash),
         (stopped(true, false, TERMINATED), Cause::Requested),
@@ -88,6 +90,21 @@ fn the_state_shows_a_stop_unless_a_kill_or_a_crash_overtook_it() {
     assert_eq!(announced(ending.clone()).reason(), &KILLED);
     ending.requests.kill = true;
     assert_eq!((ending.reason(), ending.cause()), (&KILLED, Cause::Requested));
+}
+
+#[test]
+fn a_stop_that_was_not_delivered_explains_no_crash() {
+    let cause = |signals, exit| {
+        let mut ending = stopped(false, false, exit);
+        ending.requests.signals = signals;
+        ending.withdraw_stop();
+        (ending.cause(), ending.requests.stop.is_some())
+    };
+    for exit in [Reason::Exited(1), Reason::Killed(13), TERMINATED, ABORTED] {
+        assert_eq!(cause(vec![], exit), (Cause::Crash, false));
+    }
+    assert_eq!(cause(vec![], Reason::Exited(0)), (Cause::Requested, true));
+    assert_eq!(cause(vec![Signal::Term], TERMINATED), (Cause::Requested, true));
 }
 
 #[test]
@@ -138,7 +155,8 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
     let late = |ending| verdict(End { is_late: true, ..end(&ending) });
     assert_eq!([Reason::Exited(1), ABORTED].map(unasked).map(late), [Verdict::Warns(Concern::InFinalStop); 2]);
-    assert_eq!([unasked(SEGFAULT), announced(unasked(Reason::Exited(1)))].map(late), [FAILS; 2]);
+    assert_eq!([SEGFAULT, Reason::Exited(139)].map(unasked).map(late), [FAILS; 2]);
+    assert_eq!(late(announced(unasked(Reason::Exited(1)))), FAILS);
 }
 
 #[test]

@@ -91,11 +91,12 @@ fn lines(incidents: &[Judged]) -> Vec<String> {
         Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
         _ => None,
     };
-    let mut repetitions = HashMap::new();
-    incidents.iter().filter_map(key).for_each(|key| *repetitions.entry(key).or_insert(0) += 1);
+    // Read each key only once, because more output can change a report.
+    let (keys, mut repetitions) = (incidents.iter().map(key).collect::<Vec<_>>(), HashMap::new());
+    keys.iter().flatten().for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
     let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
-    for incident in incidents {
-        let (line, key) = (incident.to_string(), key(incident));
+    for (incident, key) in incidents.iter().zip(keys) {
+        let line = incident.to_string();
         let times = key.as_ref().map(|key| repetitions[key]).filter(|times| *times > 1);
         if seen.insert(key.unwrap_or_else(|| line.clone()))
             && *counts.entry(incident.kind()).and_modify(|count| *count += 1).or_insert(1) <= SHOWN

@@ -44,6 +44,8 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     let results = Results::new(sink, options.filtered, options.keeps_output);
     let scheduler = Scheduler { options, cancel, sink, results };
     let surroundings = Surroundings { limit: scheduler.limit(TIMETRAP), ..Surroundings::default() };
+    // The settings of `peer::main!` also apply to the peers that belong to no running test.
+    crate::scope::root().incidents().add_policy(plan.group.policy());
     scheduler.group(plan, &Context { surroundings, limiter, round: None, owners: Vec::new() });
     // Unsubscribe. If an interrupt is being reported right now, this waits until that is done.
     drop((limited, reported));

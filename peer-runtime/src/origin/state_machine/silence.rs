@@ -100,7 +100,7 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
         let (exit, has) = (&ending.exit, |observation| observed.contains(&observation));
         let is_normal = *exit == Reason::Exited(0) && (peer.is_tool || end.is_late);
         let is_asked = done.explains(exit) && (!ending.is_announced || *exit == Reason::Exited(0))
-            || ending.requests.may_end && !exit.is_crash_signal()
+            || ending.requests.may_end && !exit.shows_crash_signal()
             || crashes == Crashes::Ignore;
         let is_read = has(ExitStatus)
             || (has(Observation::Reason) || has(State)) && ending.reason() == exit

@@ -102,10 +102,15 @@ impl Scope {
         }
     }
 
+    /// Prepares the stop of all peers. No scope may stop a peer before all scopes have done this, because the peers of one
+    /// scope may depend on those of another.
+    pub(crate) async fn prepare_last_stop(&self) {
+        drop(self.prepare_stop(true, Box::pin(std::future::pending())).await);
+    }
+
     /// Stops all peers, including those that were to outlive the scope.
     pub(in crate::scope) async fn stop_survivors(&self) {
-        let too_late = self.prepare_stop(true, Box::pin(std::future::pending())).await;
-        self.stop(self.0.peers.all(), too_late).await;
+        self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
     }
 
     /// Lets the crashes that have begun run their course, so that the stop neither hides them nor takes the blame.

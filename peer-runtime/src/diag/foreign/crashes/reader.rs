@@ -189,7 +189,7 @@ impl Open {
                 (report.fate, *stage) = (if is_outermost { Fate::MayEnd } else { Fate::Survives }, Stage::Frames);
             }
             Stage::Frames if line.starts_with(' ') || line.is_empty() => return true,
-            Stage::Frames if line == "KeyboardInterrupt" => {
+            Stage::Frames if line.split(':').next() == Some("KeyboardInterrupt") => {
                 *lines_left = 0;
                 found(Found::Withdrawn);
                 return true;

@@ -121,6 +121,7 @@ fn the_output_of_a_healthy_server_has_no_report() {
         "WARNING: InputSanitizer: removed a tag",
         "kv.c:1:10: fatal error: raft.h: No such file or directory",
         "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\nKeyboardInterrupt",
+        "Traceback (most recent call last):\n  File \"threading.py\", line 9, in _shutdown\nKeyboardInterrupt: ",
     ] {
         assert_eq!(read(text), [], "{text}");
     }
