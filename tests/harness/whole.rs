@@ -2,6 +2,7 @@
 //! have its whole output.
 
 use crate::golden;
+use support::run;
 use support::suite::suite;
 
 /// Runs the suite. `chosen` names a hook or a test, and what it does, such as `nested hangs`.
@@ -68,4 +69,10 @@ fn limits_and_skips_hold_under_the_stock_harness_and_under_nextest_too() {
     run("test lacks room", "whole::before_the_group").failed().says(&["Too many open files"]);
     let refused = support::run(suite("suite_stock", &["--exact", "whole::before_the_group"]).env("SUITE", ""));
     refused.failed().says(&["which stock libtest does not support"]);
+}
+
+#[test]
+fn a_strict_suite_answers_for_the_last_stop_of_its_statics() {
+    run(&mut suite("suite_strict", &[])).failed().says(&["exit status 3", "peer::Warning::Stop"]);
+    run(suite("suite_strict", &[]).env("ALLOWS", "1")).passed();
 }

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 use crate::process::{command, root, run, without_harness};
 
 /// The targets below `tests/suites/`.
-const SUITES: [&str; 14] = [
+const SUITES: [&str; 15] = [
     "suite_network",
     "suite_network_stock",
     "suite_main",
@@ -21,6 +21,7 @@ const SUITES: [&str; 14] = [
     "suite_hanging",
     "suite_hanging_stock",
     "suite_refused",
+    "suite_strict",
     "suite_weights",
     "suite_held",
 ];

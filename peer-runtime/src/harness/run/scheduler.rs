@@ -22,7 +22,7 @@ use crate::harness::outcome::{AttemptOutcome, Ended, Problem, SkippedBy, Verdict
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};
-use crate::scope::{Scope, Show};
+use crate::scope::{self, Scope, Show};
 
 /// The time limit of a test without a `timetrap` of its own.
 const TIMETRAP: Duration = Duration::from_secs(60);
@@ -45,7 +45,7 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     let scheduler = Scheduler { options, cancel, sink, results };
     let surroundings = Surroundings { limit: scheduler.limit(TIMETRAP), ..Surroundings::default() };
     // The settings of `peer::main!` also apply to the peers that belong to no running test.
-    crate::scope::root().incidents().add_policy(plan.group.policy());
+    scope::root().incidents().add_policy(plan.group.policy());
     scheduler.group(plan, &Context { surroundings, limiter, round: None, owners: Vec::new() });
     // Unsubscribe. If an interrupt is being reported right now, this waits until that is done.
     drop((limited, reported));
