@@ -82,6 +82,9 @@ fn a_warning_fails_a_strict_test_and_says_how_to_allow_it() {
     for test in ["strict", "group::inheriting", "sharing::strict"] {
         let ran = run(driven!(test).env("NEXTEST_EXECUTION_MODE", "process-per-test")).failed();
         ran.says(&["panicked at tests/incidents/strict.rs", "allow = [\"panic\"]", "peer::Warning::Panic"]);
+        // The group fails, so only these words lead to the test.
+        let names_test = ran.text().contains("during the strict test `strict::sharing::strict`, `");
+        assert_eq!(names_test, test == "sharing::strict", "{}", ran.text());
     }
 }
 

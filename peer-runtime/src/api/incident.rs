@@ -106,6 +106,8 @@ pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
+    /// The strict test during which it happened, if the peer belongs to a group of that test.
+    pub(crate) strict_test: Option<Arc<str>>,
 }
 
 #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
@@ -133,6 +135,9 @@ impl fmt::Display for Judged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_in_check {
             f.write_str("in a check of the exploration, ")?;
+        }
+        if let Some(test) = &self.strict_test {
+            write!(f, "during the strict test `{test}`, ")?;
         }
         match &self.incident {
             Incident::Exit(exit) => exit.fmt(f)?,

@@ -49,6 +49,8 @@ struct Entry {
     added: Instant,
     /// The policies of the tests that shared the peer at that time.
     policy: Policy,
+    /// The first of those tests that was strict.
+    strict_test: Option<Arc<str>>,
     /// For a warning of one check of an exploration, what that check has found.
     in_check: Option<Concern>,
     /// Whether the end of a scope has dealt with it.
@@ -100,7 +102,7 @@ impl Incidents {
             list.shrink();
         }
         let (added, policy) = (Instant::now(), Policy::default());
-        list.entries.push(Entry { incident, added, policy, in_check, is_settled: false });
+        list.entries.push(Entry { incident, added, policy, strict_test: None, in_check, is_settled: false });
         drop(list);
         self.notify();
     }
@@ -152,11 +154,15 @@ impl Incidents {
         self.list.lock().is_fatal(exit)
     }
 
-    /// Applies `policy` also to the incidents since `since`. It is that of a test which has shared the scope's peers.
-    pub(crate) fn share(&self, since: Instant, policy: Policy) {
+    /// Applies `policy` also to the incidents since `since`. It is that of `test`, which has shared the scope's peers.
+    pub(crate) fn share(&self, test: &str, since: Instant, policy: Policy) {
         let mut list = self.list.lock();
-        let during = list.entries.iter_mut().rev().take_while(|entry| entry.added >= since);
-        during.for_each(|entry| entry.policy = entry.policy.and(policy));
+        for entry in list.entries.iter_mut().rev().take_while(|entry| entry.added >= since) {
+            entry.policy = entry.policy.and(policy);
+            if policy.is_strict {
+                entry.strict_test.get_or_insert_with(|| test.into());
+            }
+        }
     }
 
     /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies beside the scope's own.
@@ -242,8 +248,12 @@ impl List {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
             None => entry.incident.verdict(is_late, context, policy),
         };
-        let judged = || Judged { incident: entry.incident.clone(), verdict, is_in_check: entry.in_check.is_some() };
-        (verdict != Verdict::Asked).then(judged)
+        (verdict != Verdict::Asked).then(|| Judged {
+            incident: entry.incident.clone(),
+            verdict,
+            is_in_check: entry.in_check.is_some(),
+            strict_test: entry.strict_test.clone(),
+        })
     }
 
     fn open(&self, entry: &Entry) -> Option<Judged> {

@@ -31,7 +31,8 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
-        let (device, log) = (node.disk().device(OPERATION)?.clone(), scope::priv_dir()?.join(random_name("acks")));
+        let device = node.disk().device(OPERATION).cloned()?;
+        let log = scope::priv_dir()?.join(random_name("acks"));
         let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
         let session = Self { node, device, strays: Strays::list(test, &log), log, test };
         session.device.record(file).await.map_err(io_error("record the workload"))?;

@@ -81,11 +81,11 @@ impl Scope {
         let allowed = Policy { allowed: own.allowed, ..Policy::default() };
         let crashes = if own.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
         for group in self.outer() {
-            group.incidents().share(self.since(), Policy { crashes, is_strict: own.is_strict, ..allowed });
+            group.incidents().share(self.name(), self.since(), Policy { crashes, is_strict: own.is_strict, ..allowed });
         }
         // The test may have nothing to do with these peers, so it must neither hide their crashes nor make them strict.
         for other in survivors::remaining_scopes().iter().filter(|_| own.allowed != 0) {
-            other.incidents().share(self.since(), allowed);
+            other.incidents().share(self.name(), self.since(), allowed);
         }
     }
 }

@@ -246,7 +246,7 @@ fn an_unnoticed_crash_fails_a_test_that_passes() {
     let crashed = "` went down: killed by signal 9 (SIGKILL)";
     for test in ["driven_masked", "driven_last_moment", "driven_overlooked", "driven_unawaited", "driven_restarted"] {
         let ran = run(&mut driven!(test)).failed();
-        ran.says(&["passed, but a node crashed unnoticed:\n", crashed]);
+        ran.says(&["passed, but a node crashed unnoticed:\n", crashed, "wait for it with the peer's `gone()`"]);
     }
     run(&mut driven!("driven_masked_report"))
         .passed()
@@ -295,6 +295,7 @@ fn a_graceful_stop_that_fails_is_a_crash() {
     ] {
         let ran = run(driven!("driven_failed_stop").env("PEER_TEST_END", way)).failed();
         ran.says(&["passed, but a node crashed unnoticed:\n", "` did not stop gracefully: ", end]);
+        assert!(!ran.text().contains("`gone()`"), "{}", ran.text());
     }
 }
 

@@ -39,7 +39,7 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
     let since = group.list.lock().entries[0].added + std::time::Duration::from_nanos(1);
     while Instant::now() < since {}
     panic(&group, 2);
-    group.share(since, Policy::default().allowing(&[Warning::Panic]));
+    group.share("writes", since, Policy::default().allowing(&[Warning::Panic]));
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
 }
 

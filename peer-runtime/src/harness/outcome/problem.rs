@@ -211,6 +211,9 @@ impl fmt::Display for Problem {
             Self::UnnoticedCrash(exits) => {
                 let lines: Vec<String> = exits.iter().map(ToString::to_string).collect();
                 f.write_str(&lines.join("\n"))?;
+                if exits.iter().any(|exit| !exit.was_stopping()) {
+                    f.write_str("\n  help: if the test expects this exit, wait for it with the peer's `gone()`")?;
+                }
                 if exits.iter().any(|exit| exit.was_stopping()) {
                     f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
                 }
