@@ -10,7 +10,7 @@ use support::{DEADLINE, Ran, command, driven, example, run};
 use crate::book::{Verdict, mistake};
 use crate::scenario::{play, server};
 use crate::servers::{self, sh};
-use crate::strict::panic_in_background;
+use crate::strict::{is_silent, panic_in_background};
 
 #[test]
 #[ignore = "other tests run it"]
@@ -162,6 +162,70 @@ fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
 fn the_settings_of_the_test_that_starts_a_static_end_with_that_test() {
     run_both("sharing::a_lenient_start", "sharing::the_panic", true).failed().says(&["no quorum; no test expected"]);
     run_both("sharing::a_strict_start", "sharing::the_panic", false).passed().says(&["no quorum"]);
+}
+
+/// A static whose stop is unusual.
+mod unusual {
+    use super::*;
+
+    #[peer_test(allow = "stop")]
+    #[ignore = "other tests run it"]
+    async fn a_lenient_start() -> peer::Result {
+        let server = sh("trap 'exit 3' TERM; echo up; while :; do read -r _; done").input(Input::Fed);
+        let server = peer::start(server.ready(Ready::Line("up")).shutdown(Shutdown::HaltWithin(DEADLINE))).await?;
+        SHARED.get_or_init(|| server);
+        Ok(())
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn the_restart() -> peer::Result {
+        Ok(SHARED.get().unwrap().restart().await?)
+    }
+}
+
+#[peer_test]
+fn the_test_that_starts_a_static_can_allow_only_its_last_stop() {
+    is_silent(&run(driven!("unusual::a_lenient_start").env("PEER_STRICT", "1")));
+    let text = run_both("unusual::a_lenient_start", "unusual::the_restart", true).failed().text();
+    assert_eq!(text.matches("no test expected this").count(), 1, "{text}");
+}
+
+/// A static that waits at a barrier when its test ends, and panics about that only during a later test.
+mod abandoned {
+    use super::*;
+
+    static RESULT: OnceLock<Result<(), peer::Error>> = OnceLock::new();
+
+    #[remote]
+    async fn wait() {
+        let result = peer::barrier("never").await;
+        RESULT.get_or_init(|| result);
+    }
+
+    #[remote]
+    fn unwrap() {
+        std::thread::spawn(|| RESULT.wait().as_ref().unwrap()).join().unwrap_err();
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn a_start() -> peer::Result {
+        let node = peer::start(StartOptions::new()).await?;
+        SHARED.get_or_init(|| node).cast(wait, ());
+        Ok(())
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn the_panic() -> peer::Result {
+        Ok(SHARED.get().unwrap().call(unwrap, ()).await?)
+    }
+}
+
+#[peer_test]
+fn a_panic_about_a_barrier_of_an_ended_test_is_silent() {
+    is_silent(&run_both("abandoned::a_start", "abandoned::the_panic", true));
 }
 
 /// Two statics of different tests. The second is never idle, and aborts as soon as the first has gone.

@@ -103,8 +103,8 @@ async fn what_the_test_has_read_is_no_warning(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-async fn crashed() -> peer::Result<Peer> {
-    let server = ct_peer!(sh("kill -SEGV $$")).await?;
+async fn crashed(script: &str) -> peer::Result<Peer> {
+    let server = ct_peer!(sh(script)).await?;
     until("the crash", async || format!("{server:?}").contains("Down(")).await;
     Ok(server)
 }
@@ -113,12 +113,14 @@ async fn crashed() -> peer::Result<Peer> {
 #[ignore = "other tests run it"]
 async fn unexpected_ends(nodes: Nodes) -> peer::Result {
     assert!(ct_peer!(sh("kill -BUS $$").ready(Ready::Line("up"))).await.is_err());
-    let killed = crashed().await?;
+    let killed = crashed("kill -SEGV $$").await?;
     let _ = killed.kill().await;
     killed.gone().await;
-    let restarted = crashed().await?;
-    if restarted.state() != PeerState::Running {
-        restarted.restart_with(sh("exec sleep 1000")).await?;
+    for script in ["kill -SEGV $$", "exit 139"] {
+        let restarted = crashed(script).await?;
+        if restarted.state() != PeerState::Running {
+            restarted.restart_with(sh("exec sleep 1000")).await?;
+        }
     }
     let tool = ct_peer!(sh("echo up; exit 4")).await?;
     tool.wait_for_line("up").await?;
@@ -136,6 +138,7 @@ fn an_end_that_the_test_did_not_really_expect_is_a_warning() {
     says(&text, &["(SIGBUS); the test learned only that the start had failed", "exit status 4: up; the test neither"]);
     says(&text, &["` panicked at tests/incidents/strict.rs", "no quorum (at least 2 times)"]);
     assert_eq!(text.matches("(SIGSEGV); the test tried to end it in another way").count(), 2, "{text}");
+    says(&text, &["exit status 139; the test tried to end it in another way"]);
 }
 
 #[peer_test]

@@ -35,11 +35,13 @@ struct List {
     policy: Policy,
     /// When the test or group that owns the scope ended, and the policy for what its surviving peers do afterwards.
     afterwards: Option<(Instant, Policy)>,
+    /// When the stop at the exit of the executable began.
+    last_stop: Option<Instant>,
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
     /// those that were already exiting, and those that were not stopped.
     stops: Vec<(Instant, Vec<Arc<str>>)>,
-    /// When the end of the scope first failed a wait of each node at a barrier.
-    broken_waits: HashMap<String, Instant>,
+    /// When the end of the scope first failed a wait of each node at a barrier, and the text of that error.
+    broken_waits: HashMap<String, (Instant, String)>,
     /// The node and the source location of each panic that the test received before its report arrived.
     early_receipts: VecDeque<(String, String)>,
 }
@@ -59,8 +61,9 @@ struct Entry {
 
 impl Incidents {
     pub(crate) fn new(policy: Policy) -> Self {
-        let (entries, stops, broken_waits, early_receipts) = Default::default();
-        let list = List { entries, limit: 8 * KEPT, policy, afterwards: None, stops, broken_waits, early_receipts };
+        let (entries, afterwards, last_stop, stops, broken_waits, early_receipts) = Default::default();
+        let list =
+            List { entries, limit: 8 * KEPT, policy, afterwards, last_stop, stops, broken_waits, early_receipts };
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
@@ -77,6 +80,12 @@ impl Incidents {
     /// test starts a peer that all tests share.
     pub(crate) fn hand_over(&self, policy: Policy) {
         self.list.lock().afterwards.get_or_insert((Instant::now(), policy));
+    }
+
+    /// Records that the stop at the exit of the executable begins. It happens during no test, so only the owner of the
+    /// scope can allow the warnings that it causes.
+    pub(crate) fn begin_last_stop(&self) {
+        self.list.lock().last_stop.get_or_insert_with(Instant::now);
     }
 
     pub(crate) fn add(&self, incident: Incident) {
@@ -144,9 +153,9 @@ impl Incidents {
         self.list.lock().stops.push((since, others));
     }
 
-    /// Records that the end of the scope fails a wait of `node` at a barrier.
-    pub(crate) fn break_wait(&self, node: &str) {
-        self.list.lock().broken_waits.entry(node.to_owned()).or_insert_with(Instant::now);
+    /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.
+    pub(crate) fn break_wait(&self, node: &str, text: String) {
+        self.list.lock().broken_waits.entry(node.to_owned()).or_insert_with(|| (Instant::now(), text));
     }
 
     /// Whether `exit` takes the scope down at once.
@@ -236,12 +245,25 @@ impl List {
         exit.with_facts(Instant::now(), self.is_late(exit), |end| end.takes_scope_down())
     }
 
+    /// Returns the policy at `time`, if the owner of the scope had ended by then.
+    fn policy_afterwards(&self, time: Instant) -> Option<Policy> {
+        let (_, policy) = self.afterwards.filter(|(since, _)| time > *since)?;
+        let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
+        let allowed =
+            [Warning::Stop, Warning::Leak].into_iter().filter(|it| is_in_last_stop && self.policy.allows(*it));
+        Some(allowed.fold(policy, |policy, kind| policy.allowing(&[kind])))
+    }
+
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let afterwards = self.afterwards.filter(|(since, _)| entry.added > *since).map(|(_, policy)| policy);
+        let afterwards = self.policy_afterwards(entry.added);
         let is_late = match &entry.incident {
             Incident::Exit(exit) => self.is_late(exit),
-            _ if afterwards.is_some() => false,
-            other => other.node().and_then(|node| self.broken_waits.get(node)).is_some_and(|at| *at <= entry.added),
+            // A node that outlives its test may panic for other reasons, so only a panic that quotes the error counts then.
+            Incident::Printed(printed) => self.broken_waits.get(&*printed.node).is_some_and(|(at, text)| {
+                let is_quoted = || printed.report().is_some_and(|report| report.message.contains(text));
+                *at <= entry.added && (afterwards.is_none() || is_quoted())
+            }),
+            _ => false,
         };
         let policy = afterwards.unwrap_or(self.policy).and(entry.policy).and(policy);
         let verdict = match entry.in_check {

@@ -218,7 +218,7 @@ impl End<'_> {
         });
         // Code that restarts whatever is down also reads the state first, and expects no crash signal.
         let is_expected = |(at, observation): (usize, &Observation)| match attempt {
-            Some(_) if *observation == Observation::State && self.ending.exit.is_crash_signal() => false,
+            Some(_) if *observation == Observation::State && self.ending.exit.shows_crash_signal() => false,
             attempt => attempt.is_none_or(|attempt| at < attempt),
         };
         readings.clone().next()?;

@@ -123,9 +123,8 @@ fn runs_tests(has_peers: bool) -> bool {
 
 /// Ends the scopes concurrently. Each comes with whether its peers are to be stopped.
 fn conclude_together(scopes: Vec<(&Scope, bool)>, ended: Ended) -> Vec<Consequences> {
-    for (scope, _) in scopes.iter().filter(|(_, stops)| *stops) {
-        io_thread::handle().block_on(scope.prepare_last_stop());
-    }
+    let stopping: Vec<_> = scopes.iter().filter_map(|(scope, stops)| stops.then_some(*scope)).collect();
+    io_thread::handle().block_on(Scope::prepare_last_stop(&stopping));
     let conclude = |(scope, stops): (&Scope, bool)| {
         Consequences::of(scope.conclude(if stops { Occasion::RunEnded } else { Occasion::Exit }).incidents, ended)
     };

@@ -142,7 +142,7 @@ impl Announcements {
     /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
     /// is a normal result.
     pub(super) fn has_failed_unasked(&self, exit: &Reason) -> bool {
-        !self.is_asked && (exit.is_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line))
+        !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line))
     }
 
     fn is_doomed_by(&self, report: &Report) -> bool {
@@ -185,6 +185,12 @@ mod tests {
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
         announcements.ask_to_end();
         assert!(!announcements.has_failed_unasked(&Reason::Exited(1)));
+    }
+
+    #[test]
+    fn a_crash_signal_before_the_request_is_a_failure_also_as_the_status_of_a_shell() {
+        let has_failed = |exit| after("").has_failed_unasked(&exit);
+        assert!(has_failed(Reason::Killed(6)) && has_failed(Reason::Exited(134)) && !has_failed(Reason::Exited(143)));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use super::{root, survivors};
 use crate::api::incident::Judged;
 use crate::api::options::Crashes;
 use crate::api::verdict::{Context, Verdict};
-use crate::api::warning::{Policy, Warning};
+use crate::api::warning::Policy;
 
 /// Why a scope ends.
 pub(crate) enum Occasion<'a> {
@@ -18,7 +18,7 @@ pub(crate) enum Occasion<'a> {
     /// completes.
     OwnerEnded { why: &'a str, too_late: Pin<Box<dyn Future<Output = ()> + Send + 'a>> },
     /// An executable with tests is exiting. All peers stop, including those that have outlived their test. Call
-    /// [`Scope::prepare_last_stop`] on all scopes first.
+    /// [`Scope::prepare_last_stop`] first.
     RunEnded,
     /// The process is exiting, and leaves the peers to the keeper.
     Exit,
@@ -65,9 +65,7 @@ impl Scope {
         let needed = self.needed_peers();
         let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
         conclusion.incidents = self.incidents().settle(|it| it.verdict != Verdict::Fails(None) && is_of_needed(it));
-        // The last stop of those peers happens during no test, so only this one can allow what that stop causes.
-        let of_stop = [Warning::Stop, Warning::Leak].into_iter().filter(|it| self.incidents().policy().allows(*it));
-        self.incidents().hand_over(root().incidents().policy().allowing(&of_stop.collect::<Vec<_>>()));
+        self.incidents().hand_over(root().incidents().policy());
         conclusion
     }
 

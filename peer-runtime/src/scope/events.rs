@@ -77,7 +77,7 @@ impl BarrierGate for Scope {
         let other = current::entered().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
         if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
-            self.incidents().break_wait(name);
+            self.incidents().break_wait(name, self.text_of_end());
         }
         self.barriers().arrive(who, caller, arrival, self.errors_reach_test());
     }

@@ -44,9 +44,9 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
 }
 
 #[test]
-fn a_broken_wait_excuses_no_panic_of_a_peer_after_its_test_has_ended() {
+fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
     let incidents = Incidents::new(Policy::default());
-    incidents.break_wait("kv");
+    incidents.break_wait("kv", "the scope has ended".to_owned());
     panic(&incidents, 1);
     incidents.hand_over(Policy::default());
     let ended = Instant::now();

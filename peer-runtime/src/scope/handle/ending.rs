@@ -83,15 +83,16 @@ impl Scope {
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
         let too_late = self.prepare_stop(false, too_late).await;
+        self.ask_to_end(false);
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
-        self.0.mailboxes.close(&format!("the scope of {} has ended", self.0.name));
+        self.0.mailboxes.close(&self.text_of_end());
         let nodes = self.0.peers.nodes();
         let names = nodes.iter().map(|node| &*node.identity.name);
         names
             .filter(|name| !self.0.barriers.waits_of(name).is_empty())
-            .for_each(|name| self.incidents().break_wait(name));
-        self.0.barriers.close(&format!("the scope of {} has ended: {why}", self.0.name));
+            .for_each(|name| self.incidents().break_wait(name, self.text_of_end()));
+        self.0.barriers.close(&format!("{}: {why}", self.text_of_end()));
         self.network().heal_at_end().await;
         for peer in others {
             peer.current().undo_pause().await;
@@ -102,10 +103,21 @@ impl Scope {
         }
     }
 
-    /// Prepares the stop of all peers. No scope may stop a peer before all scopes have done this, because the peers of one
-    /// scope may depend on those of another.
-    pub(crate) async fn prepare_last_stop(&self) {
-        drop(self.prepare_stop(true, Box::pin(std::future::pending())).await);
+    /// The error text for a wait that the end of the scope fails.
+    pub(in crate::scope) fn text_of_end(&self) -> String {
+        format!("the scope of {} has ended", self.0.name)
+    }
+
+    /// Prepares the stop of all peers of these scopes. It begins for all of them at once, because the peers of one scope
+    /// may depend on those of another.
+    pub(crate) async fn prepare_last_stop(scopes: &[&Self]) {
+        for scope in scopes {
+            drop(scope.prepare_stop(true, Box::pin(std::future::pending())).await);
+        }
+        for scope in scopes {
+            scope.ask_to_end(true);
+            scope.incidents().begin_last_stop();
+        }
     }
 
     /// Stops all peers, including those that were to outlive the scope.
@@ -129,8 +141,12 @@ impl Scope {
         let stopping = self.0.peers.stopping(with_survivors);
         let peers: Vec<&Incarnation> = stopping.iter().map(Arc::as_ref).collect();
         unless_too_late(&mut too_late, origin::come_to_rest(&peers)).await;
-        peers.into_iter().for_each(Incarnation::ask_to_end);
         too_late
+    }
+
+    /// Records that the stop begins, so that it may explain what the peers print from now on.
+    fn ask_to_end(&self, with_survivors: bool) {
+        self.0.peers.stopping(with_survivors).iter().for_each(|peer| peer.ask_to_end());
     }
 
     /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
