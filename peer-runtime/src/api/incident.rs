@@ -87,6 +87,11 @@ impl Incident {
         facts.map_or(Verdict::Asked, judge)
     }
 
+    /// Whether this is a printed report whose message contains `text`.
+    pub(super) fn quotes(&self, text: &str) -> bool {
+        matches!(self, Self::Printed(printed) if printed.report().is_some_and(|it| it.message.contains(text)))
+    }
+
     /// The name of the peer, unless the incident is about a check of the test.
     pub(crate) fn node(&self) -> Option<&str> {
         match self {

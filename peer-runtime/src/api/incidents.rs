@@ -259,11 +259,10 @@ impl List {
         let is_late = match &entry.incident {
             Incident::Exit(exit) => self.is_late(exit),
             // A node that outlives its test may panic for other reasons, so only a panic that quotes the error counts then.
-            Incident::Printed(printed) => self.broken_waits.get(&*printed.node).is_some_and(|(at, text)| {
-                let is_quoted = || printed.report().is_some_and(|report| report.message.contains(text));
-                *at <= entry.added && (afterwards.is_none() || is_quoted())
-            }),
-            _ => false,
+            other => {
+                let wait = other.node().and_then(|node| self.broken_waits.get(node));
+                wait.is_some_and(|(at, text)| *at <= entry.added && (afterwards.is_none() || other.quotes(text)))
+            }
         };
         let policy = afterwards.unwrap_or(self.policy).and(entry.policy).and(policy);
         let verdict = match entry.in_check {

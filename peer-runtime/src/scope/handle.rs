@@ -142,6 +142,11 @@ impl Scope {
         &self.0.name
     }
 
+    /// The error text for a wait that the end of the scope fails.
+    pub(super) fn text_of_end(&self) -> String {
+        format!("the scope of {} has ended", self.0.name)
+    }
+
     /// Returns the path of the scope's test or group, including the crate name.
     pub(super) fn path(&self) -> String {
         format!("{}::{}", name::of_program(&name::own_path()), self.0.name)
@@ -173,9 +178,7 @@ impl Scope {
             return Err(Error::new(ErrorKind::NoScope, operation, what).hint(hint));
         }
         match self.0.ended.get() {
-            Some(why) => {
-                Err(Error::new(ErrorKind::NoScope, operation, format!("the scope of {} has ended: {why}", self.0.name)))
-            }
+            Some(why) => Err(Error::new(ErrorKind::NoScope, operation, format!("{}: {why}", self.text_of_end()))),
             None => Ok(()),
         }
     }

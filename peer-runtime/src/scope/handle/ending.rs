@@ -103,11 +103,6 @@ impl Scope {
         }
     }
 
-    /// The error text for a wait that the end of the scope fails.
-    pub(in crate::scope) fn text_of_end(&self) -> String {
-        format!("the scope of {} has ended", self.0.name)
-    }
-
     /// Prepares the stop of all peers of these scopes. It begins for all of them at once, because the peers of one scope
     /// may depend on those of another.
     pub(crate) async fn prepare_last_stop(scopes: &[&Self]) {
