@@ -1,8 +1,8 @@
 //! Plain tests that fail, or depend on their order, and the tests that run them. Two executables include this file.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::{LazyLock, Mutex, OnceLock};
+use std::process::{Command, Stdio};
+use std::sync::{LazyLock, Mutex, OnceLock, mpsc};
 
 use peer::block_on;
 use peer::prelude::*;
@@ -39,9 +39,25 @@ pub fn run_executable(executable: &Path, arguments: &[&str]) -> Ran {
         command.env_remove(variable);
     }
     command.env("PEER_DUMP_DIR", &bundles).args(["--ignored", "--test-threads=1", "--show-output"]).args(arguments);
-    let output = command.output().unwrap();
-    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    Ran { code: output.status.code(), text, bundles }
+    let (code, text) = finish(&mut command);
+    Ran { code, text, bundles }
+}
+
+/// Returns the exit code and the output. A plain test has no timetrap, so this has a deadline of its own.
+fn finish(command: &mut Command) -> (Option<i32>, String) {
+    const DEADLINE: Duration = Duration::from_secs(120);
+    let child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let (pid, (sender, ended)) = (child.id(), mpsc::channel());
+    std::thread::spawn(move || {
+        let output = child.wait_with_output().unwrap();
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        sender.send((output.status.code(), text))
+    });
+    ended.recv_timeout(DEADLINE).unwrap_or_else(|_| {
+        Command::new("sh").args(["-c", &format!("kill -KILL {pid}")]).status().unwrap();
+        let (_, text) = ended.recv_timeout(DEADLINE).unwrap_or_default();
+        panic!("{command:?} did not end within {DEADLINE:?}:\n{text}")
+    })
 }
 
 impl Ran {

@@ -38,10 +38,14 @@ impl Redis {
 
     /// Sends SIGSEGV from outside, and returns when the server has closed its connections.
     pub fn crash(&self) {
+        // The crash handler of redis allocates memory, so it deadlocks if the signal interrupts the allocator.
+        assert_eq!(self.ask("CONFIG SET crash-log-enabled no").unwrap(), "+OK");
         let mut connection = TcpStream::connect(("127.0.0.1", self.port)).unwrap();
         let kill = format!("kill -SEGV {}", self.peer.os_pid().unwrap());
         assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-        let _ = io::copy(&mut connection, &mut io::sink());
+        connection.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        let closed = io::copy(&mut connection, &mut io::sink());
+        assert!(!closed.is_err_and(|error| error.kind() == io::ErrorKind::WouldBlock), "redis has survived SIGSEGV");
     }
 }
 
