@@ -10,12 +10,14 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use tokio::sync::watch;
 
+use self::scope_end::ScopeEnd;
 use crate::api::incident::{Incident, Judged, PrintedCrash};
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{self, Bond, Concern, Context, Facts, Verdict};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::{Caveat, Doubt};
 
+mod scope_end;
 #[cfg(test)]
 mod tests;
 
@@ -33,15 +35,7 @@ struct List {
     /// The number of entries at which those that no report needs are removed.
     limit: usize,
     policy: Policy,
-    /// When the test or group that owns the scope ended, and the policy for what its surviving peers do afterwards.
-    afterwards: Option<(Instant, Policy)>,
-    /// When the stop at the exit of the executable began.
-    last_stop: Option<Instant>,
-    /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
-    /// those that were already exiting, and those that were not stopped.
-    stops: Vec<(Instant, Vec<Arc<str>>)>,
-    /// When the end of the scope first failed a wait of each node at a barrier, and the text of that error.
-    broken_waits: HashMap<String, (Instant, String)>,
+    end: ScopeEnd,
     /// The node and the source location of each panic that the test received before its report arrived.
     early_receipts: VecDeque<(String, String)>,
 }
@@ -61,9 +55,8 @@ struct Entry {
 
 impl Incidents {
     pub(crate) fn new(policy: Policy) -> Self {
-        let (entries, afterwards, last_stop, stops, broken_waits, early_receipts) = Default::default();
-        let list =
-            List { entries, limit: 8 * KEPT, policy, afterwards, last_stop, stops, broken_waits, early_receipts };
+        let (entries, end, early_receipts) = Default::default();
+        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts };
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
@@ -79,13 +72,13 @@ impl Incidents {
     /// Records that the owner of the scope has ended. Only `policy` applies to later incidents, because it is chance which
     /// test starts a peer that all tests share.
     pub(crate) fn hand_over(&self, policy: Policy) {
-        self.list.lock().afterwards.get_or_insert((Instant::now(), policy));
+        self.list.lock().end.afterwards.get_or_insert((Instant::now(), policy));
     }
 
     /// Records that the stop at the exit of the executable begins. It happens during no test, so only the owner of the
     /// scope can allow the warnings that it causes.
     pub(crate) fn begin_last_stop(&self) {
-        self.list.lock().last_stop.get_or_insert_with(Instant::now);
+        self.list.lock().end.last_stop.get_or_insert_with(Instant::now);
     }
 
     pub(crate) fn add(&self, incident: Incident) {
@@ -145,17 +138,17 @@ impl Incidents {
     }
 
     pub(crate) fn has_stopped_before(&self, time: Instant) -> bool {
-        self.list.lock().stops.iter().any(|(since, _)| *since < time)
+        self.list.lock().end.stops.iter().any(|(since, _)| *since < time)
     }
 
     /// Records that the scope began to stop its peers at `since`, except for the peers `others`.
     pub(crate) fn stop(&self, since: Instant, others: Vec<Arc<str>>) {
-        self.list.lock().stops.push((since, others));
+        self.list.lock().end.stops.push((since, others));
     }
 
     /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.
     pub(crate) fn break_wait(&self, node: &str, text: String) {
-        self.list.lock().broken_waits.entry(node.to_owned()).or_insert_with(|| (Instant::now(), text));
+        self.list.lock().end.broken_waits.entry(node.to_owned()).or_insert_with(|| (Instant::now(), text));
     }
 
     /// Whether `exit` takes the scope down at once.
@@ -237,37 +230,15 @@ impl List {
         })
     }
 
-    fn is_late(&self, exit: &UnexpectedExit) -> bool {
-        self.stops.iter().any(|(since, others)| exit.at > *since && !others.iter().any(|name| **name == *exit.node))
-    }
-
     fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
-        exit.with_facts(Instant::now(), self.is_late(exit), |end| end.takes_scope_down())
-    }
-
-    /// Returns the policy at `time`, if the owner of the scope had ended by then.
-    fn policy_afterwards(&self, time: Instant) -> Option<Policy> {
-        let (_, policy) = self.afterwards.filter(|(since, _)| time > *since)?;
-        let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
-        let allowed =
-            [Warning::Stop, Warning::Leak].into_iter().filter(|it| is_in_last_stop && self.policy.allows(*it));
-        Some(allowed.fold(policy, |policy, kind| policy.allowing(&[kind])))
+        exit.with_facts(Instant::now(), self.end.explains_exit(exit), |end| end.takes_scope_down())
     }
 
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let afterwards = self.policy_afterwards(entry.added);
-        let is_late = match &entry.incident {
-            Incident::Exit(exit) => self.is_late(exit),
-            // A node that outlives its test may panic for other reasons, so only a panic that quotes the error counts then.
-            other => {
-                let wait = other.node().and_then(|node| self.broken_waits.get(node));
-                wait.is_some_and(|(at, text)| *at <= entry.added && (afterwards.is_none() || other.quotes(text)))
-            }
-        };
-        let policy = afterwards.unwrap_or(self.policy).and(entry.policy).and(policy);
+        let policy = self.end.policy_at(entry.added, self.policy).and(entry.policy).and(policy);
         let verdict = match entry.in_check {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
-            None => entry.incident.verdict(is_late, context, policy),
+            None => entry.incident.verdict(self.end.explains(&entry.incident, entry.added), context, policy),
         };
         (verdict != Verdict::Asked).then(|| Judged {
             incident: entry.incident.clone(),

@@ -103,7 +103,7 @@ impl Announcements {
 
     /// Records that the origin requests the end of the process. What the process prints from now on may follow from
     /// that request.
-    pub(super) fn ask_to_end(&mut self) {
+    pub(super) fn record_end_request(&mut self) {
         self.is_asked = true;
     }
 
@@ -170,10 +170,10 @@ mod tests {
     #[test]
     fn only_a_report_before_the_request_announces_the_end() {
         let mut early = after(MAIN);
-        early.ask_to_end();
+        early.record_end_request();
         assert!(early.announce(&PANICKED) && !early.announce(&Reason::Killed(15)));
         let mut late = after("");
-        late.ask_to_end();
+        late.record_end_request();
         late.read(Source::Stderr, MAIN.as_bytes());
         late.halt();
         assert!(!late.announce(&PANICKED) && late.fatal(&PANICKED).is_some());
@@ -183,7 +183,7 @@ mod tests {
     fn an_error_in_the_log_does_not_announce_a_failure_of_the_stop() {
         let mut announcements = after("Error: bad request\n");
         assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
-        announcements.ask_to_end();
+        announcements.record_end_request();
         assert!(!announcements.has_failed_unasked(&Reason::Exited(1)));
     }
 

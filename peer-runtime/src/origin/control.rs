@@ -286,7 +286,7 @@ impl Control {
             Action::Confirm => drop(waits.confirmations.pop_front().map(|waiter| waiter.send(()))),
             Action::Signal(signal) => {
                 if !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2) {
-                    peer.ask_to_end();
+                    peer.record_end_request();
                 }
                 peer.process.signal(peer.identity.os_pid(), signal);
             }
@@ -309,7 +309,7 @@ impl Control {
             }
             Action::Kill => {
                 self.readiness.iter().for_each(|readiness| readiness.conclude());
-                peer.ask_to_end();
+                peer.record_end_request();
                 peer.process.kill();
             }
             Action::CloseLink => peer.link.outbox.close(),

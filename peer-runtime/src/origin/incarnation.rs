@@ -57,10 +57,10 @@ impl Incarnation {
     }
 
     /// Records that the origin requests the end of the process. A report that it prints from now on announces nothing.
-    pub(crate) fn ask_to_end(&self) {
+    pub(crate) fn record_end_request(&self) {
         // A process that is exiting already does not react to the request.
         if !self.process.is_exiting() {
-            self.console.announcements.lock().ask_to_end();
+            self.console.announcements.lock().record_end_request();
         }
     }
 

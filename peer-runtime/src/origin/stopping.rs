@@ -40,7 +40,7 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     if *why != Reason::ScopeEnded {
         condition::come_to_rest(&[peer]).await;
     }
-    peer.ask_to_end();
+    peer.record_end_request();
     let by_signal = |signal: Signal| {
         peer.console.note(&format!("sent {signal} to stop it"));
         peer.process.signal(peer.identity.os_pid(), signal);

@@ -83,7 +83,7 @@ impl Scope {
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
         let too_late = self.prepare_stop(false, too_late).await;
-        self.ask_to_end(false);
+        self.record_end_request(false);
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&self.text_of_end());
@@ -110,7 +110,7 @@ impl Scope {
             drop(scope.prepare_stop(true, Box::pin(std::future::pending())).await);
         }
         for scope in scopes {
-            scope.ask_to_end(true);
+            scope.record_end_request(true);
             scope.incidents().begin_last_stop();
         }
     }
@@ -140,8 +140,8 @@ impl Scope {
     }
 
     /// Records that the stop begins, so that it may explain what the peers print from now on.
-    fn ask_to_end(&self, with_survivors: bool) {
-        self.0.peers.stopping(with_survivors).iter().for_each(|peer| peer.ask_to_end());
+    fn record_end_request(&self, with_survivors: bool) {
+        self.0.peers.stopping(with_survivors).iter().for_each(|peer| peer.record_end_request());
     }
 
     /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
