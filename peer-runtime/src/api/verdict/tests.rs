@@ -180,6 +180,35 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
 }
 
 #[test]
+fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
+    use Observation::{Attempt, Error, ExitStatus, Output, State};
+    let ways: [fn(Reason) -> Ending; 5] = [
+        unasked,
+        killed,
+        |exit| stopped(false, false, exit),
+        |exit| stopped(true, false, exit),
+        |exit| requested(Requests { may_end: true, ..Requests::default() }, exit),
+    ];
+    let readings: [&[_]; 7] =
+        [&[], &[Output], &[Error], &[ExitStatus], &[Observation::Reason], &[State, Attempt], &[Attempt, State]];
+    let bonds = [Bond::Starting, Bond::Unlinked, Bond::Loose, Bond::Linked, Bond::Fatal];
+    let peers = bonds.map(|bond| [false, true].map(|is_tool| Traits { bond, is_tool, crashes: None }));
+    for (way, signal) in ways.iter().flat_map(|way| [(way, 6), (way, 11)]) {
+        let (direct, by_shell) = (way(Reason::Killed(signal)), way(Reason::Exited(128 + signal)));
+        for (peer, observed) in peers.as_flattened().iter().flat_map(|peer| readings.map(|it| (*peer, it))) {
+            for context in [Context::Test, Context::Nemesis, Context::Recovery] {
+                for is_late in [false, true] {
+                    let of = |ending| End { ending, peer, is_late, observed };
+                    let [expected, found] =
+                        [&direct, &by_shell].map(|it| judge(Facts::End(of(it)), context, Policy::default()));
+                    assert_eq!(found, expected, "{:?} in {context:?}", of(&by_shell));
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn strict_mode_fails_each_warning_that_is_not_allowed() {
     let strict = Policy { is_strict: true, ..Policy::default() }.allowing(&[Warning::Crash, Warning::Panic]);
     let with = |facts| judge(facts, Context::Test, strict);
