@@ -1,8 +1,10 @@
 //! The verdict on an incident does not depend on the kind of scope.
 
 use std::path::Path;
+use std::pin::Pin;
 use std::process::Command;
 use std::sync::OnceLock;
+use std::task::Poll;
 
 use peer::prelude::*;
 use support::{DEADLINE, Ran, command, driven, example, run};
@@ -197,10 +199,17 @@ mod abandoned {
 
     static RESULT: OnceLock<Result<(), peer::Error>> = OnceLock::new();
 
+    /// Returns when the node has arrived, which it does in the first poll.
     #[remote]
     async fn wait() {
-        let result = peer::barrier("never").await;
-        RESULT.get_or_init(|| result);
+        let mut waiting = peer::barrier("never");
+        assert!(std::future::poll_fn(|cx| Poll::Ready(Pin::new(&mut waiting).poll(cx).is_pending())).await);
+        tokio::spawn(async { RESULT.set(waiting.await) });
+    }
+
+    #[remote]
+    fn wait_and_unwrap() {
+        std::thread::spawn(|| peer::barrier("late").wait().unwrap()).join().unwrap_err();
     }
 
     #[remote]
@@ -212,8 +221,19 @@ mod abandoned {
     #[ignore = "other tests run it"]
     async fn a_start() -> peer::Result {
         let node = peer::start(StartOptions::new()).await?;
-        SHARED.get_or_init(|| node).cast(wait, ());
-        Ok(())
+        Ok(SHARED.get_or_init(|| node).call(wait, ()).await?)
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    fn a_quiet_start() {
+        SHARED.get_or_init(|| peer::block_on(peer::start(StartOptions::new())).unwrap());
+    }
+
+    #[peer_test]
+    #[ignore = "other tests run it"]
+    async fn the_late_wait() -> peer::Result {
+        Ok(SHARED.get().unwrap().call(wait_and_unwrap, ()).await?)
     }
 
     #[peer_test]
@@ -226,6 +246,13 @@ mod abandoned {
 #[peer_test]
 fn a_panic_about_a_barrier_of_an_ended_test_is_silent() {
     is_silent(&run_both("abandoned::a_start", "abandoned::the_panic", true));
+}
+
+#[peer_test]
+fn a_panic_about_a_wait_that_began_after_the_test_is_not_silent() {
+    for start in ["abandoned::a_start", "abandoned::a_quiet_start"] {
+        run_both(start, "abandoned::the_late_wait", true).failed().says(&["has ended", "no test expected this"]);
+    }
 }
 
 /// Two statics of different tests. The second is never idle, and aborts as soon as the first has gone.

@@ -148,7 +148,7 @@ impl Incidents {
 
     /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.
     pub(crate) fn break_wait(&self, node: &str, text: String) {
-        self.list.lock().end.broken_waits.entry(node.to_owned()).or_insert_with(|| (Instant::now(), text));
+        self.list.lock().end.break_wait(node, text);
     }
 
     /// Whether `exit` takes the scope down at once.

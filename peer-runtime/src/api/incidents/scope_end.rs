@@ -17,20 +17,38 @@ pub(super) struct ScopeEnd {
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
     /// those that were already exiting, and those that were not stopped.
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
-    /// When the end of the scope first failed a wait of each node at a barrier, and the text of that error.
-    pub(super) broken_waits: HashMap<String, (Instant, String)>,
+    /// The first wait of each node that the end of the scope has failed.
+    broken_waits: HashMap<String, BrokenWait>,
+}
+
+/// A wait at a barrier that has failed because the scope has ended.
+struct BrokenWait {
+    at: Instant,
+    /// A part of the error that the node received.
+    text: String,
+    /// When the node began a wait after the owner of the scope had ended. That wait may be the work of another test, and
+    /// fails with the same error.
+    next_wait: Option<Instant>,
 }
 
 impl ScopeEnd {
+    pub(super) fn break_wait(&mut self, node: &str, text: String) {
+        let now = Instant::now();
+        let wait = self.broken_waits.entry(node.to_owned()).or_insert(BrokenWait { at: now, text, next_wait: None });
+        if self.afterwards.is_some() {
+            wait.next_wait.get_or_insert(now);
+        }
+    }
+
     /// Whether the end of the scope may have caused `incident`, which was recorded at `time`.
     pub(super) fn explains(&self, incident: &Incident, time: Instant) -> bool {
         if let Incident::Exit(exit) = incident {
             return self.explains_exit(exit);
         }
+        let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else { return false };
+        let follows = wait.at <= time && wait.next_wait.is_none_or(|next| time < next);
         // A node that outlives its test may panic for other reasons, so only a panic that quotes the error counts then.
-        let has_outlived = self.policy_afterwards(time).is_some();
-        let wait = incident.node().and_then(|node| self.broken_waits.get(node));
-        wait.is_some_and(|(at, text)| *at <= time && (!has_outlived || incident.quotes(text)))
+        follows && (self.policy_afterwards(time).is_none() || incident.quotes(&wait.text))
     }
 
     pub(super) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
