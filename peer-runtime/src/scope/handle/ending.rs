@@ -82,8 +82,7 @@ impl Scope {
 
     /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
     pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
-        let too_late = self.prepare_stop(false, too_late).await;
-        self.record_end_request(false);
+        let too_late = Self::prepare_stop(&[self], false, too_late).await;
         // If the scope is ended more than once, the first reason is kept.
         let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&self.text_of_end());
@@ -106,13 +105,8 @@ impl Scope {
     /// Prepares the stop of all peers of these scopes. It begins for all of them at once, because the peers of one scope
     /// may depend on those of another.
     pub(crate) async fn prepare_last_stop(scopes: &[&Self]) {
-        for scope in scopes {
-            drop(scope.prepare_stop(true, Box::pin(std::future::pending())).await);
-        }
-        for scope in scopes {
-            scope.record_end_request(true);
-            scope.incidents().begin_last_stop();
-        }
+        drop(Self::prepare_stop(scopes, true, Box::pin(std::future::pending())).await);
+        scopes.iter().for_each(|scope| scope.incidents().begin_last_stop());
     }
 
     /// Stops all peers, including those that were to outlive the scope.
@@ -120,28 +114,29 @@ impl Scope {
         self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
     }
 
-    /// Lets the crashes that have begun run their course, so that the stop neither hides them nor takes the blame.
-    /// Returns `too_late`, or a replacement if it has completed.
-    async fn prepare_stop<'a>(&self, with_survivors: bool, mut too_late: TooLate<'a>) -> TooLate<'a> {
+    /// Prepares one stop of the peers of these scopes. It lets the crashes that have begun run their course, so that the
+    /// stop neither hides them nor takes the blame. Returns `too_late`, or a replacement if it has completed.
+    async fn prepare_stop<'a>(scopes: &[&Self], with_survivors: bool, mut too_late: TooLate<'a>) -> TooLate<'a> {
         // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
         // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
         // although it exited after `since`, so its crash would be blamed on the end of the scope.
-        let (ending, since) = (self.0.peers.ending(with_survivors), Instant::now());
-        // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the peers
-        // that outlive it.
-        let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
-        let spared = self.0.peers.survivors().into_iter().filter(|_| !with_survivors);
-        let others = ending.into_iter().chain(spared.map(|peer| peer.current));
-        self.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
-        let stopping = self.0.peers.stopping(with_survivors);
-        let peers: Vec<&Incarnation> = stopping.iter().map(Arc::as_ref).collect();
+        let queries: Vec<_> = scopes.iter().map(|scope| scope.0.peers.ending(with_survivors)).collect();
+        let since = Instant::now();
+        for (scope, ending) in scopes.iter().zip(queries) {
+            // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the
+            // peers that outlive it.
+            let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
+            let spared = scope.0.peers.survivors().into_iter().filter(|_| !with_survivors);
+            let others = ending.into_iter().chain(spared.map(|peer| peer.current));
+            scope.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
+        }
+        let stopping = || scopes.iter().flat_map(|scope| scope.0.peers.stopping(with_survivors));
+        let running: Vec<_> = stopping().collect();
+        let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
         unless_too_late(&mut too_late, origin::come_to_rest(&peers)).await;
+        // From now on, the stop may explain what the peers print.
+        stopping().for_each(|peer| peer.record_end_request());
         too_late
-    }
-
-    /// Records that the stop begins, so that it may explain what the peers print from now on.
-    fn record_end_request(&self, with_survivors: bool) {
-        self.0.peers.stopping(with_survivors).iter().for_each(|peer| peer.record_end_request());
     }
 
     /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
