@@ -66,6 +66,13 @@ impl Reason {
     pub fn shows_crash_signal(&self) -> bool {
         self.is_crash_signal() || matches!(self, Self::Exited(status @ 129..) if os::is_crash_signal(status - 128))
     }
+
+    /// Whether this is an exit status that does not stand for a crash signal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_own_status(&self) -> bool {
+        matches!(self, Self::Exited(_)) && !self.shows_crash_signal()
+    }
 }
 
 impl fmt::Display for Reason {

@@ -150,7 +150,7 @@ fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Verdict {
         _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
         _ if end.takes_scope_down() => FAILS,
         // A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
-        (Some(_), FAILS) if context == Context::Recovery && end.has_own_status() => Verdict::Asked,
+        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => Verdict::Asked,
         (_, FAILS) if context == Context::Recovery => FAILS,
         (Some(Reading::Expected), _) => Verdict::Asked,
         _ if crashes == Crashes::Ignore => Verdict::Asked,
@@ -239,12 +239,8 @@ impl End<'_> {
 
     /// Whether this is the exit status of a tool whose output the test reads.
     pub(crate) fn is_result(&self) -> bool {
-        self.peer.is_tool && self.has(Observation::Output) && self.has_own_status() && !self.ending.is_announced
-    }
-
-    /// Whether the program has chosen its exit status. That is not so if a shell reports a crash signal.
-    fn has_own_status(&self) -> bool {
-        matches!(self.ending.exit, Reason::Exited(_)) && !self.ending.exit.shows_crash_signal()
+        let Ending { exit, is_announced, .. } = self.ending;
+        self.peer.is_tool && self.has(Observation::Output) && exit.is_own_status() && !is_announced
     }
 
     pub(crate) fn takes_scope_down(&self) -> bool {

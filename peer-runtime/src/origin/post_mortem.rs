@@ -23,7 +23,7 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
     site.wait(Deadline::after(NAMES)).await;
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
-    let is_result = kind == PeerKind::Tool && matches!(exit, Reason::Exited(_));
+    let is_result = kind == PeerKind::Tool && exit.is_own_status();
     let is_overdue = ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some());
     if site.is_known() || is_result || is_overdue || ending.cause() == Cause::Requested {
         return;
