@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::modules::{Written, module_of, paths};
-use crate::source::{Violations, rust_in};
+use crate::source::{Violations, libraries, rust_in};
 
-/// The crates whose modules are in [`LAYERS`], and the crates that are one layer each.
-const LAYERED: [&str; 3] = ["peer-base/src/", "peer-node/src/", "peer-runtime/src/"];
-const FLAT: [&str; 3] = ["peer-etf/src/", "peer-history/src/", "peer-inspect/src/"];
+/// The crates whose modules are in [`LAYERS`]. Each other crate is one layer.
+const LAYERED: [&str; 3] = ["crates/peer-base/src/", "peer-node/src/", "peer-runtime/src/"];
 
 /// A module imports only modules of earlier rows.
 const LAYERS: &[&[&str]] = &[
@@ -52,8 +51,8 @@ pub(crate) fn upward() -> Violations {
 
 pub(crate) fn cycles() -> Violations {
     let mut violations = Violations::default();
-    for folder in LAYERED.into_iter().chain(FLAT) {
-        add_cycles(&imports(folder), &mut violations);
+    for folder in libraries() {
+        add_cycles(&imports(&folder), &mut violations);
     }
     violations
 }

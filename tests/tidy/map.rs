@@ -2,20 +2,18 @@
 
 use std::path::Path;
 
-use crate::source::Violations;
+use crate::source::{Violations, libraries};
 
 const MAP: &str = "ARCHITECTURE.md";
-
-/// The folders that its paths are relative to.
-const ROOTS: [&str; 6] =
-    ["", "peer-base/src/", "peer-inspect/src/", "peer-node/src/", "peer-runtime/src/", "peer-runtime/src/harness/"];
 
 pub(crate) fn missing() -> Violations {
     let mut violations = Violations::default();
     let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
     let map = std::fs::read_to_string(repository.join(MAP)).expect("the map can be read");
+    // The folders that its paths are relative to.
+    let roots = [libraries(), vec![String::new(), "peer-runtime/src/harness/".to_owned()]].concat();
     for (number, path) in paths(&map) {
-        if !ROOTS.iter().any(|root| repository.join(root).join(path).exists()) {
+        if !roots.iter().any(|root| repository.join(root).join(path).exists()) {
             violations.add(MAP, number, format!("`{path}` is no file or folder"), "name what it has become");
         }
     }

@@ -46,8 +46,7 @@ pub(crate) fn versions() -> Violations {
     let face = packages.iter().find(|package| package["name"] == "peer").expect("the package `peer`");
     let version = text(&face["version"]);
     for package in &packages {
-        let path =
-            text(&package["manifest_path"]).trim_start_matches(&*root().to_string_lossy()).trim_start_matches('/');
+        let path = manifest_of(package);
         let manifest = Source::read(path).unwrap_or_else(|| panic!("{path}: cannot be read"));
         for (key, what) in [("version", "version"), ("rust_version", "rust-version"), ("license", "license")] {
             if package[key] != face[key] {
@@ -89,20 +88,20 @@ pub(crate) fn missing_metadata() -> Violations {
     let packages = metadata(&["--no-deps"]);
     let face = packages.iter().find(|package| package["name"] == "peer").expect("the package `peer`");
     for package in packages.iter().filter(|package| package["publish"].is_null()) {
-        let folder = if package == face { String::new() } else { format!("{}/", text(&package["name"])) };
-        let path = format!("{folder}Cargo.toml");
+        let path = manifest_of(package);
+        let folder = path.trim_end_matches("Cargo.toml");
         for key in ["description", "license", "rust_version", "readme", "keywords", "categories"] {
             if package[key].is_null() || package[key].as_array().is_some_and(Vec::is_empty) {
-                violations.add(&path, 1, format_args!("no {key}"), "set it, or write publish = false");
+                violations.add(path, 1, format_args!("no {key}"), "set it, or write publish = false");
             }
         }
         if package["repository"] != face["repository"] {
-            violations.add(&path, 1, "the repository is not that of `peer`", "write repository.workspace = true");
+            violations.add(path, 1, "the repository is not that of `peer`", "write repository.workspace = true");
         }
         let has_features = package["features"].as_object().is_some_and(|features| !features.is_empty());
         if has_features && package["metadata"]["docs"]["rs"]["all-features"] != true {
             let remedy = "write all-features = true in [package.metadata.docs.rs]";
-            violations.add(&path, 1, "docs.rs would build only the default features", remedy);
+            violations.add(path, 1, "docs.rs would build only the default features", remedy);
         }
         for license in ["LICENSE-APACHE", "LICENSE-MIT"] {
             let read = |path: &str| Source::read(path).map(|file| file.text);
@@ -138,6 +137,11 @@ pub(crate) fn rust_versions() -> Violations {
 /// Parses `1.88` into numbers that can be compared.
 fn number(version: &str) -> Vec<u32> {
     version.split('.').filter_map(|part| part.parse().ok()).take(2).collect()
+}
+
+/// Returns the path of a package's manifest, relative to the workspace.
+fn manifest_of(package: &Value) -> &str {
+    text(&package["manifest_path"]).trim_start_matches(&*root().to_string_lossy()).trim_start_matches('/')
 }
 
 fn text(value: &Value) -> &str {

@@ -10,6 +10,13 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
+/// Returns the source folders of `peer-node`, `peer-runtime` and the crates in `crates/`.
+pub(crate) fn libraries() -> Vec<String> {
+    let private = std::fs::read_dir(root().join("crates")).expect("`crates` can be listed");
+    let private = private.flatten().map(|entry| format!("crates/{}/src/", entry.file_name().display()));
+    private.chain(["peer-node/src/", "peer-runtime/src/"].map(String::from)).collect()
+}
+
 /// A text file of the workspace.
 pub(crate) struct Source {
     /// The path relative to the workspace, with `/`.
