@@ -1,4 +1,4 @@
-//! Fuzzes the readers of log lines, last words and error values.
+//! Fuzzes the readers of log lines and last words.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

@@ -54,7 +54,6 @@ mod readiness;
 mod release;
 mod resolve;
 mod restart;
-pub(crate) mod returned_error;
 mod scoped_names;
 mod send;
 mod state_machine;

@@ -232,11 +232,11 @@ async fn propagated_error(nodes: Nodes) -> peer::Result {
 }
 
 #[peer_test]
-fn only_the_returned_error_that_failed_the_test_is_named() {
-    for (name, function, other) in [("unwrapped_error", "put", "flush"), ("propagated_error", "flush", "put")] {
-        let (report, _) = fail(name);
-        let names =
-            |function| report.lines().any(|it| it.contains(" returned an error from ") && it.contains(function));
-        assert!(names(function) && !names(other), "{report}");
+fn the_last_err_of_each_node_is_listed_and_not_blamed() {
+    for name in ["unwrapped_error", "propagated_error"] {
+        let (report, summary) = fail(name);
+        let lists = |function| report.lines().any(|it| it.contains("last `Err`:") && it.contains(function));
+        assert!(lists("put") && lists("flush"), "{report}");
+        assert!(summary["first_cause"]["node"].is_null(), "{summary:#}");
     }
 }

@@ -6,7 +6,6 @@ use crate::protocol::wire::message::{Function, Refusal};
 
 mod remote;
 
-pub use remote::read_returned;
 pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
 

@@ -5,8 +5,6 @@
 
 pub(crate) mod client_errors;
 pub(crate) mod crashes;
-#[cfg(feature = "test")]
-pub(crate) mod error_value;
 mod fields;
 pub(crate) mod last_words;
 #[cfg(feature = "test")]

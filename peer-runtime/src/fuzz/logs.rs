@@ -1,8 +1,7 @@
-//! Fuzzes the parsers of other programs' output: log lines, the final output of a process, and error values.
+//! Fuzzes the parsers of other programs' output: log lines, and the final output of a process.
 
 use peer_base::diag::reason::Reason;
 
-use crate::diag::foreign::error_value::ErrorValue;
 use crate::diag::foreign::last_words::LastWords;
 use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
 
@@ -14,15 +13,13 @@ pub fn logs(input: &[u8]) -> bool {
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
         assert!(LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n')));
     }
-    let value = ErrorValue::of_result(input);
-    assert!(value.as_ref().is_none_or(|value| !value.is_in("") && !value.to_string().is_empty()));
     let has_message = |line: &&&str| {
         let Some(message) = error_message(line) else { return false };
         assert!(is_error(line) && !message.is_empty(), "{line:?}");
         assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
         true
     };
-    lines.iter().filter(has_message).count() > 0 || value.is_some()
+    lines.iter().filter(has_message).count() > 0
 }
 
 #[cfg(test)]
@@ -31,7 +28,7 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
 }
 
 #[cfg(test)]
-const SEEDS: [&[u8]; 8] = [
+const SEEDS: [&[u8]; 7] = [
     b"\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m kv: no quorum\n[2026-12-26T13:20:20Z ERROR kv] no leader",
     br#"{"level":"warn","msg":"cannot \"accept\"","error":"too many open files"}"#,
     br#"time=2026-12-26T13:20:20Z level=error msg="no quorum" err=EOF"#,
@@ -39,5 +36,4 @@ const SEEDS: [&[u8]; 8] = [
     b"Traceback (most recent call last):\n  File \"kv.py\", line 1\nKeyError: 7\nCaused by: java.io.EOFException",
     b"13:20:20 accept failed: Too many open files (os error 24)\nerror: no such option\nTry --help",
     b"thread 'main' panicked at src/kv.rs:3:5:\npanic in a destructor during cleanup\n",
-    b"\x81\xa3Err\x81\xa8NotFound\x81\xa4path\x92\xa7rows.db\x07",
 ];

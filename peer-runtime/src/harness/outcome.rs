@@ -15,7 +15,7 @@ pub(crate) mod replay;
 mod verdict;
 
 pub(crate) use attempt::{AttemptOutcome, Blocked};
-pub(crate) use evidence::{Call, Panic, Returned};
+pub(crate) use evidence::{Call, Panic};
 pub(crate) use first_cause::{Class, Counted, Finding, FirstCause};
 pub(crate) use incidents::{Consequences, Ended};
 pub(crate) use peers::{FunctionPlace, Peers};

@@ -22,7 +22,6 @@ use super::backtraces;
 use super::call_name::CallName;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallAnswer;
-use super::returned_error::{ReceivedError, ToMessagePack};
 use crate::api::observation::Observation;
 use crate::util::cargo;
 
@@ -59,7 +58,6 @@ struct UntypedCall {
     peer: Arc<Incarnation>,
     name: CallName,
     timeout: Duration,
-    to_message_pack: ToMessagePack,
     state: CallState,
 }
 
@@ -76,13 +74,12 @@ impl<R> Call<R> {
         name: CallName,
         frame: Result<(u64, Vec<u8>), Error>,
         decode: fn(&[u8]) -> Result<R, String>,
-        to_message_pack: ToMessagePack,
     ) -> Self {
         let state = match frame {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
-        Self { call: UntypedCall { peer, name, timeout: CALL, to_message_pack, state }, decode }
+        Self { call: UntypedCall { peer, name, timeout: CALL, state }, decode }
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
@@ -161,9 +158,6 @@ impl UntypedCall {
                     Refusal::NotRun => ErrorKind::Io,
                     Refusal::Returned => ErrorKind::Returned,
                 };
-                if refusal == Refusal::Returned {
-                    self.peer.link.calls.returned_err(ReceivedError::refusal(&self.name.shown(), &text));
-                }
                 if refusal == Refusal::Undef {
                     let outdated =
                         cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
@@ -192,10 +186,6 @@ impl UntypedCall {
         })
     }
 
-    fn returned_err(&self, result: &[u8]) {
-        self.peer.link.calls.returned_err(ReceivedError::result(&self.name.shown(), result, self.to_message_pack));
-    }
-
     fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
         let bytes = if length == 1 { "1 byte".to_owned() } else { format!("{length} bytes") };
         self.error(ErrorKind::Codec, format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"))
@@ -211,7 +201,7 @@ impl<R: DeserializeOwned> Future for Call<R> {
             let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
             let result = (self.decode)(&payload).map_err(undecoded)?;
             if codec::is_err::<R>(&payload) {
-                self.call.returned_err(&payload);
+                self.call.peer.link.calls.returned_err(self.call.name.shown());
             }
             buffers::recycle(payload);
             Ok(result)

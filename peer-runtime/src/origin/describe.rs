@@ -11,7 +11,6 @@ use peer_base::util::timeouts;
 use super::address;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallInFlight;
-use super::returned_error::ReceivedError;
 use crate::api::options::StartOptions;
 use crate::diag::state::PeerState;
 
@@ -33,7 +32,7 @@ pub(crate) struct Snapshot {
     at: Instant,
     paused: bool,
     calls: Vec<CallInFlight>,
-    last_err: Option<ReceivedError>,
+    last_err: Option<(Arc<str>, Instant)>,
     /// The barriers at which the peer was waiting, and for how long.
     barriers: Vec<(String, Duration)>,
 }
@@ -125,8 +124,8 @@ impl Snapshot {
             doing_for(&name.shown(), place_of(&name.function), *time) + more
         }));
         let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, None, *time)));
-        let last_err = self.last_err.as_ref().filter(|error| error.is_result()).map(|error| {
-            format!("`{}`, {} ago", error.function, timeouts::tenths(self.at.saturating_duration_since(error.at)))
+        let last_err = self.last_err.as_ref().map(|(function, at)| {
+            format!("`{function}`, {} ago", timeouts::tenths(self.at.saturating_duration_since(*at)))
         });
         Description { calls, last_err, barriers, ..describe(&self.peer, &state, if paused { ", paused" } else { "" }) }
     }

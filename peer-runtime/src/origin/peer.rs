@@ -79,7 +79,7 @@ impl Peer {
         let _ = function;
         let current = self.current();
         let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
-        Call::new(current, shown, frame, codec::from_postcard, F::to_message_pack)
+        Call::new(current, shown, frame, codec::from_postcard)
     }
 
     /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
@@ -118,7 +118,7 @@ impl Peer {
             Encoding::Term => peer_node::term::decode,
             _ => codec::from_message_pack,
         };
-        Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode, |result| Some(result.to_vec()))
+        Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode)
     }
 
     /// Calls a function in an Erlang node by module and name, without waiting for the result.

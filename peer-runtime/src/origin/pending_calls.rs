@@ -14,7 +14,6 @@ use peer_node::protocol::wire::message::Refusal;
 use tokio::sync::{Notify, oneshot};
 
 use super::call_name::CallName;
-use super::returned_error::ReceivedError;
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
 /// after the previous recorded call.
@@ -45,8 +44,8 @@ pub(super) struct PendingCalls {
     table: Mutex<CallTable>,
     /// Notified when a new call has an earlier deadline than the deadline that `expire` is currently waiting for.
     earlier: Notify,
-    /// The last error that a function has returned.
-    last_err: Mutex<Option<ReceivedError>>,
+    /// The last function whose result was an `Err`, and when the caller received that result.
+    last_err: Mutex<Option<(Arc<str>, Instant)>>,
 }
 
 #[derive(Default)]
@@ -178,11 +177,11 @@ impl PendingCalls {
         pending.into_values().map(|pending| pending.answer(CallAnswer::Down(reason.clone()))).collect()
     }
 
-    pub(super) fn returned_err(&self, error: ReceivedError) {
-        *self.last_err.lock() = Some(error);
+    pub(super) fn returned_err(&self, function: Arc<str>) {
+        *self.last_err.lock() = Some((function, Instant::now()));
     }
 
-    pub(super) fn last_err(&self) -> Option<ReceivedError> {
+    pub(super) fn last_err(&self) -> Option<(Arc<str>, Instant)> {
         self.last_err.lock().clone()
     }
 

@@ -4,7 +4,6 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use peer_base::diag::location::Location;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -12,10 +11,6 @@ use crate::api::codec::{self, Encoding};
 use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
-
-/// The text of [`Refusal::Returned`] consists of this prefix and the `Debug` output of a [`Failure`]. Do not change the
-/// prefix: nodes built with earlier releases send it too.
-const RETURNED: &str = "it returned an error: ";
 
 /// A function that can be called remotely with the argument tuple `A`. `M` is a marker type that the compiler infers.
 /// It encodes whether the function is async, and whether it returns a `peer::Result`.
@@ -48,11 +43,6 @@ pub trait RemoteFn<A, M> {
     type Output: DeserializeOwned + 'static;
     #[doc(hidden)]
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String>;
-    /// Re-encodes a postcard result as MessagePack, which includes the names of enum variants.
-    #[doc(hidden)]
-    fn to_message_pack(_result: &[u8]) -> Option<Vec<u8>> {
-        None
-    }
 }
 
 impl<F, A, M> RemoteFn<A, (Sync, M)> for F
@@ -64,9 +54,6 @@ where
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
         arguments.write(out)
     }
-    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
-        to_message_pack::<Self::Output>(result)
-    }
 }
 
 impl<F, A, M> RemoteFn<A, (Async, M)> for F
@@ -77,9 +64,6 @@ where
     type Output = <<F::Output as Future>::Output as RemoteResult<M>>::Output;
     fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
         arguments.write(out)
-    }
-    fn to_message_pack(result: &[u8]) -> Option<Vec<u8>> {
-        to_message_pack::<Self::Output>(result)
     }
 }
 
@@ -226,7 +210,7 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
 }
 
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
-    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("{RETURNED}{failure:?}")))?;
+    let result = result.sent().map_err(|failure| (Refusal::Returned, format!("it returned an error: {failure:?}")))?;
     let encoded = match encoding {
         Encoding::Postcard => codec::to_postcard(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
@@ -236,19 +220,6 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
         Ok(()) => Ok(out),
         Err(problem) => Err((Refusal::Codec, format!("cannot encode its result: {problem}"))),
     }
-}
-
-fn to_message_pack<R: Serialize + DeserializeOwned>(result: &[u8]) -> Option<Vec<u8>> {
-    let mut out = Vec::new();
-    codec::to_message_pack(&codec::from_postcard::<R>(result).ok()?, &mut out).ok()?;
-    Some(out)
-}
-
-/// Splits the text of [`Refusal::Returned`] into the error message and the source location of the `?` operator that
-/// returned the error.
-pub fn read_returned(text: &str) -> (&str, Option<Location>) {
-    let text = text.strip_prefix(RETURNED).unwrap_or(text);
-    text.rsplit_once("\n  at ").map_or((text, None), |(message, location)| (message, Location::parse(location)))
 }
 
 /// A type that calls can send.

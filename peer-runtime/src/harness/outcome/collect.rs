@@ -7,7 +7,7 @@ use peer_base::diag::reason::Reason;
 use peer_inspect::hang::{Chain, Hang};
 use peer_node::diag::error::Error;
 
-use super::evidence::{Call, Evidence, Exit, Panic, Relation, Returned, Role, Symptom};
+use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use super::node_facts::NodeFacts;
 use super::node_panics::NodePanic;
 use super::peers::Peers;
@@ -44,22 +44,7 @@ impl Failure<'_> {
         let nodes: Vec<_> = self.peers.all().map(Snapshot::id).collect();
         let until = self.at.saturating_duration_since(self.scope.since());
         let facts = NodeFacts::of(&self.peers.readings, &nodes, self.output, until);
-        let (returned, place) = (self.returned(&text), self.peers.place.clone());
-        Evidence { symptom, exits, panics, hang, calls, returned, facts, place }
-    }
-
-    /// Finds the remote function whose error appears in the failure message `text`. If several nodes returned an equal
-    /// error, prefers a node that the message names, and then the latest error.
-    fn returned(&self, text: &str) -> Option<Returned> {
-        let all = self.peers.all().filter_map(|peer| Some((peer, peer.returned_error()?)));
-        let shown = all.filter(|(_, error)| error.at >= self.scope.since() && error.is_in(text));
-        let (peer, error) = shown.max_by_key(|(peer, error)| (mentions(text, peer.name()), error.at))?;
-        Some(Returned {
-            node: peer.id(),
-            function: error.function.to_string(),
-            text: error.text,
-            location: error.location,
-        })
+        Evidence { symptom, exits, panics, hang, calls, facts, place: self.peers.place.clone() }
     }
 
     /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
@@ -76,6 +61,7 @@ impl Failure<'_> {
             has_waited: self.problem.is_timeout(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
             is_barrier: error.is_some_and(Error::is_barrier),
+            is_returned: error.is_some_and(Error::is_returned),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: error.is_some_and(is_of_node) || is_rank_panic && !self.problem.is_timeout(),
             nodes: names.into_iter().map(|name| self.peers.id(name)).collect(),

@@ -17,8 +17,6 @@ pub(super) struct Evidence {
     pub(super) panics: Vec<Panic>,
     pub(super) hang: Hang,
     pub(super) calls: Vec<Call>,
-    /// The error that a remote function returned, if the failure message contains it.
-    pub(super) returned: Option<Returned>,
     pub(super) facts: NodeFacts,
     /// The source location at which the test itself was waiting when it timed out.
     pub(super) place: Option<String>,
@@ -33,6 +31,8 @@ pub(super) struct Symptom {
     /// answer to a request.
     pub(super) is_polling: bool,
     pub(super) is_barrier: bool,
+    /// Whether the test failed with the error of a call whose function returned an error.
+    pub(super) is_returned: bool,
     pub(super) is_lost_connection: bool,
     /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.
     pub(super) is_explained: bool,
@@ -115,14 +115,4 @@ pub(crate) struct Call {
     pub(super) is_awaited: bool,
     /// Whether the failure message mentions this function.
     pub(super) is_named: bool,
-}
-
-/// An error that a remote function has returned.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Returned {
-    pub(crate) node: NodeId,
-    pub(crate) function: String,
-    pub(crate) text: String,
-    /// The source location of the `?` that returned the error.
-    pub(crate) location: Option<Location>,
 }

@@ -6,7 +6,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_inspect::hang::{Chain, Cycle, End, Missing, Party, Request};
 
-use super::evidence::{Call, Exit, Panic, Returned};
+use super::evidence::{Call, Exit, Panic};
 use super::node_facts::NodeFacts;
 
 /// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw it.
@@ -43,7 +43,6 @@ pub(crate) enum Finding {
     Chain(Chain),
     Request(Request),
     Call(Call),
-    Returned(Returned),
     /// The test itself was waiting at this source location.
     Test(String),
 }
@@ -78,7 +77,7 @@ impl FirstCause {
 
     /// Whether a node hangs, so that a longer time limit would not help.
     pub(crate) fn is_hang(&self) -> bool {
-        self.head().is_some_and(|head| head.before().is_none() && !matches!(head, Finding::Returned(_)))
+        self.head().is_some_and(|head| head.before().is_none())
     }
 
     /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a deadlock.
@@ -94,7 +93,6 @@ impl Finding {
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
             | Self::Request(Request { node, .. })
-            | Self::Returned(Returned { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
             Self::Test(_) => None,
@@ -136,7 +134,6 @@ impl Finding {
         let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));
         match self {
             Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
-            Self::Returned(it) => it.location.iter().map(|location| (&it.node, location)).collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
             Self::Call(call) => call.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect(),
             // The end of a request's wait chain is the most informative part, so list it first.

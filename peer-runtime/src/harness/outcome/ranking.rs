@@ -37,7 +37,7 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         path => !matches!(path, Finding::Test(_)),
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
-    if proofs.is_empty() && !has_request && evidence.returned.is_none() {
+    if proofs.is_empty() && !has_request && !symptom.is_returned {
         // A linked peer that exited without crashing may be a tool that has finished its work. Blame it only if nothing
         // else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
@@ -68,7 +68,6 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
     }
-    paths.splice(0..0, evidence.returned.clone().filter(|_| !has_crash).map(Finding::Returned));
     let mut paths = counted(paths);
     paths.truncate(LISTED);
     let is_open = proofs.is_empty() && !symptom.is_explained;

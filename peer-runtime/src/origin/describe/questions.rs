@@ -9,7 +9,6 @@ use peer_base::util::timeouts::Deadline;
 use super::Snapshot;
 use crate::diag::state::PeerState;
 use crate::origin::kind::PeerKind;
-use crate::origin::returned_error::ReturnedError;
 use crate::origin::{address, backtraces, erlang};
 use crate::os::stack_copy::ProcessCopy;
 
@@ -59,12 +58,6 @@ impl Snapshot {
     /// Returns the peer's process id, if the process runs on this machine and has not exited.
     pub(crate) fn local_pid(&self) -> Option<u32> {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
-    }
-
-    /// Returns the last error that a remote function of the peer returned. The report searches the test's failure
-    /// message for that error, so this returns `None` if the error has no content to search for.
-    pub(crate) fn returned_error(&self) -> Option<ReturnedError> {
-        self.last_err.as_ref()?.decode()
     }
 
     /// Whether this peer is named `name`, and the process that it was running at time `at` has crashed. If that process

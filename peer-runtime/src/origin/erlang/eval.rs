@@ -59,7 +59,7 @@ impl<R> Eval<R> {
     async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
         let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
         let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| problem.to_string());
-        let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode, |_| None);
+        let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode);
         match call.timeout(self.timeout).await? {
             Term::Tuple(items) => Ok(items),
             other => Err(self.invalid(&other)),

@@ -7,7 +7,7 @@ use peer_inspect::hang::{Chain, End, Missing, Request};
 
 use super::facts::{self, more_nodes};
 use super::waits;
-use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic, Returned};
+use crate::harness::outcome::{Call, Class, Counted, Finding, FirstCause, Panic};
 
 const UNKNOWN: &str = "the cause is unknown";
 
@@ -116,10 +116,6 @@ fn text(finding: &Finding, with_time: bool) -> String {
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
-        Finding::Returned(Returned { node, function, text, location }) => {
-            let at = location.as_ref().map(|location| format!(" at {location}")).unwrap_or_default();
-            format!("{node} returned an error from `{function}`{at}: {text}")
-        }
         Finding::Test(place) => format!("the test was still waiting {place}"),
     }
 }
