@@ -11,7 +11,6 @@ use peer_base::util::{io_thread, name, threads};
 
 use super::event::Note;
 use super::outcome::{Consequences, Ended, Problem};
-use super::plain_test::conclusion::Run;
 use super::plain_test::ended;
 use super::report;
 use crate::api::options::Crashes;
@@ -54,8 +53,7 @@ pub(super) fn fail_run() {
     HAS_CRASH.store(true, Ordering::SeqCst);
 }
 
-/// Records that a test has failed or panicked. If the run then fails, the exit handler attributes the failure to this
-/// test, and does not suspect the plain tests that showed no sign of failure.
+/// Records that a test has failed or panicked, for a back end whose exit handler does not get the exit status.
 pub(super) fn test_failed() {
     HAS_FAILED_TEST.store(true, Ordering::SeqCst);
 }
@@ -83,10 +81,10 @@ extern "C" fn on_exit(status: c_int, _: *mut c_void) {
 }
 
 fn conclude(status: c_int) {
-    let seems_failed = HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
+    let seems_failed = || HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
     // Only the Linux back end passes the real exit status to the exit handler. With the portable back end, rely on the
     // recorded test failures instead.
-    let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed };
+    let has_failed = if cfg!(linux_backend) { status != 0 } else { seems_failed() };
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);
     let mut remaining = scope::remaining_scopes();
@@ -103,10 +101,11 @@ fn conclude(status: c_int) {
     let all = conclude_together(ending.collect(), if has_failed { Ended::Skipped } else { Ended::Passed });
     report::flush_live();
     all.into_iter().for_each(print);
-    if ended::conclude(Run { has_failed, is_explained: seems_failed }) {
+    if ended::any_has_crash() {
         fail_run();
     }
     let has_passed = !(has_failed && runs_tests || HAS_CRASH.load(Ordering::SeqCst));
+    ended::conclude(has_failed, has_passed);
     for scope in remaining.iter().chain(&unfinished) {
         report::print_cleared("", scope.clear_now(has_passed));
     }

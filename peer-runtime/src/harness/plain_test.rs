@@ -4,12 +4,10 @@
 //! created when its thread first needs a scope. A thread-local destructor ends the scope.
 //!
 //! Libtest does not tell this library whether a test passed. A panic is therefore reported immediately, while libtest
-//! still captures the output. The module `ending` infers all other results from the exit status of the process.
+//! still captures the output. All other evidence waits for the exit of the process, and is kept if the run fails.
 
-pub(super) mod conclusion;
 pub(super) mod ended;
 mod evidence;
-mod outputs;
 mod role;
 mod running;
 mod thread;

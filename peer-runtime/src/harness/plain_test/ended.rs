@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 
 use peer_base::util::mutex::Mutex;
 
-use super::conclusion::{Conclusion, Facts, Run, judge};
-use super::{evidence, outputs};
+use super::evidence;
 use crate::harness::declare::BodyError;
 use crate::harness::event::Note;
 use crate::harness::outcome::{AttemptOutcome, Problem};
@@ -15,10 +14,6 @@ use crate::scope::Scope;
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
 const UNDECIDED_BYTES: u64 = 256 << 20;
-
-/// The maximum number of tests with an unknown verdict whose directories are listed one by one. With more such tests, a
-/// single note names the parent directory.
-const NAMED: usize = 3;
 
 pub(super) struct Ended {
     pub(super) scope: Scope,
@@ -59,11 +54,9 @@ pub(super) fn add(mut test: Ended) {
         return WAITING.lock().tests.push(test);
     }
     test.outcome = AttemptOutcome::default();
-    // The second argument frees the output after reading it. Do not free the output if a peer outlives the test,
-    // because that peer may still print.
-    let output = scope.output(&[], !scope.is_needed());
-    if !test.seems_failed() {
-        outputs::add(scope.name(), &output);
+    // Free the output, unless a peer outlives the test and may still print.
+    if !scope.is_needed() {
+        scope.output(&[], true);
     }
     if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
         WAITING.lock().tests.push(test);
@@ -101,28 +94,23 @@ pub(crate) fn any_seems_failed() -> bool {
     WAITING.lock().tests.iter().any(Ended::seems_failed)
 }
 
-/// Prints the reports that have not been printed yet, and keeps or removes the evidence of each test. Returns whether a
-/// crash fails the run.
-pub(crate) fn conclude(run: Run) -> bool {
+/// Whether a finished plain test has a crash that fails the run.
+pub(crate) fn any_has_crash() -> bool {
+    WAITING.lock().tests.iter().any(|test| test.crash.is_some())
+}
+
+/// Prints the reports that have not been printed yet, and removes the tests' directories if the run `has_passed`.
+/// A run fails if libtest has failed a test, which is `has_failed_test`, or because of a crash.
+pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     let tests = std::mem::take(&mut WAITING.lock().tests);
-    let has_crash = tests.iter().any(|test| test.crash.is_some());
-    let unknown: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(run)).collect();
-    match &unknown[..] {
-        [(_, first), ..] if unknown.len() > NAMED => {
-            let (count, parent) = (unknown.len(), first.parent().unwrap_or(first).display());
-            let text = format!(
-                "libtest does not report which test failed, so {count} tests keep their directories in {parent}"
-            );
-            report::print_note("", &Note::Problem(text));
-        }
-        _ => {
-            unknown.into_iter().for_each(|(test, directory)| report::print_note(&test, &Note::DirectoryKept(directory)))
-        }
-    }
-    if run.has_failed && !run.is_explained {
-        outputs::write();
-    }
-    has_crash
+    let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
+    let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };
+    let text = format!(
+        "the run failed, so the plain tests without a report keep their directories in {}; to get a report for a test \
+         that returned an error, run that test alone with `--exact`",
+        parent.display()
+    );
+    report::print_note("", &Note::Problem(text));
 }
 
 impl Ended {
@@ -130,37 +118,35 @@ impl Ended {
         !self.reports.is_empty() || self.outcome.problem.is_some()
     }
 
-    /// Decides the result of the test, and reports it or cleans up. Returns the test's name and directory if its
-    /// verdict is unknown.
-    fn conclude(mut self, run: Run) -> Option<(String, PathBuf)> {
-        let (seems_failed, scope) = (self.seems_failed(), self.scope.clone());
-        let conclusion = judge(Facts { seems_failed, has_crash: self.crash.is_some(), is_alone: self.is_alone, run });
-        let lines = if conclusion == Conclusion::Failed { &mut self.remarks } else { &mut self.warnings };
-        print_warnings(&scope, std::mem::take(lines));
-        match conclusion {
-            Conclusion::Passed | Conclusion::Unknown => self.reports.iter().for_each(PlainReport::withdraw),
-            Conclusion::Failed | Conclusion::Crashed => self.report(conclusion),
+    /// Reports the test if it has failed or has a crash, and clears its scope. Returns the directory that the test
+    /// keeps in a failed run, unless a report names it.
+    fn conclude(mut self, has_failed_test: bool, has_passed: bool) -> Option<PathBuf> {
+        let scope = self.scope.clone();
+        // The failure of a test that runs alone needs no sign. But its crash explains more than an unknown error.
+        let has_failed = has_failed_test && (self.seems_failed() || self.is_alone && self.crash.is_none());
+        let has_report = has_failed || self.crash.is_some();
+        print_warnings(&scope, std::mem::take(if has_failed { &mut self.remarks } else { &mut self.warnings }));
+        if has_report {
+            self.report(has_failed);
+        } else {
+            self.reports.iter().for_each(PlainReport::withdraw);
         }
-        let unknown = match (scope.clear(conclusion == Conclusion::Passed), conclusion) {
-            (Ok(kept), Conclusion::Unknown) => kept,
-            // Print no note, because the failure report already names the directory.
-            (Ok(_), Conclusion::Failed | Conclusion::Crashed) => None,
-            (cleared, _) => {
+        let cleared = scope.clear(has_passed);
+        scope.forget_peers();
+        match cleared {
+            Ok(kept) if !has_passed => kept.filter(|_| !has_report),
+            cleared => {
                 report::print_cleared(scope.name(), cleared);
                 None
             }
-        };
-        scope.forget_peers();
-        Some((scope.name().to_owned(), unknown?))
+        }
     }
 
-    fn report(self, conclusion: Conclusion) {
+    fn report(self, has_failed: bool) {
         let is_silent = !self.seems_failed() && evidence::is_worth_a_report(&self.outcome);
         let Self { scope, mut reports, mut outcome, crash, .. } = self;
         match crash {
-            Some(crash) if conclusion == Conclusion::Crashed => {
-                outcome = evidence::with_problem(&scope, outcome, crash)
-            }
+            Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
             Some(Problem::Warned { .. }) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.

@@ -192,10 +192,11 @@ fn a_run_that_passes_leaves_no_directory_and_no_bundle() {
 }
 
 #[test]
-fn only_the_test_that_fails_keeps_its_directory() {
+fn all_tests_of_a_failed_run_keep_their_directories() {
     let ran = run(&["healthy_passes", "wrong_by_panic"]);
-    assert!(ran.has(101, 1, 1).head("wrong_by_panic").starts_with("test `failures::wrong_by_panic` panicked at"));
-    assert!(ran.text.contains(&format!("its directory: {}", ran.directories()[0].display())), "{}", ran.text);
+    assert!(ran.has(101, 2, 1).head("wrong_by_panic").starts_with("test `failures::wrong_by_panic` panicked at"));
+    let is_named = |directory: &&PathBuf| ran.text.contains(&format!("its directory: {}", directory.display()));
+    assert_eq!(ran.directories().iter().filter(is_named).count(), 1, "{}", ran.text);
     // Libtest has captured the output of the server, and shows only that of the failed test.
     assert_eq!(ran.text.matches("Ready to accept").count(), 1, "{}", ran.text);
 }
@@ -204,9 +205,9 @@ fn only_the_test_that_fails_keeps_its_directory() {
 fn a_test_that_returns_an_error_of_its_own_keeps_its_directory() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
     let ran = run(&["wrong_by_error"]);
-    let (_, rest) = ran.has(101, 1, 0).text.split_once("each plain test is in ").expect(&ran.text);
-    let output = std::fs::read_to_string(rest.split_once("; ").unwrap().0).unwrap();
-    assert!(output.starts_with("---- failures::wrong_by_error ----") && output.contains("Ready to accept"), "{output}");
+    let parent = ran.has(101, 1, 0).directories()[0].parent().unwrap().display().to_string();
+    assert!(ran.text.contains(&format!("keep their directories in {parent}; ")), "{}", ran.text);
+    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, 1);
 }
 
 static PID: Mutex<u32> = Mutex::new(0);
@@ -267,7 +268,7 @@ fn an_unrecognised_libtest_is_named_and_hides_no_crash() {
         objcopy --redefine-syms="$1.names" "$1""#,
     );
     let ran = run_executable(&copy, &["failures::passes_after_a_crash", "healthy_passes"]);
-    ran.has(101, 1, 1).is_headed_by_the_crash("passes_after_a_crash");
+    ran.has(101, 2, 1).is_headed_by_the_crash("passes_after_a_crash");
     assert_eq!(ran.text.matches("`peer` does not recognise this version of libtest").count(), 1, "{}", ran.text);
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
     assert!(ran.code == Some(101) && ran.text.contains("no test expected this, so the run fails"), "{}", ran.text);
@@ -379,7 +380,7 @@ fn logs_a_handled_failure() {
 #[test]
 fn a_failure_that_a_test_only_logs_is_not_reported() {
     let ran = run(&["logs_a_handled_failure", "wrong_by_panic"]);
-    assert!(ran.has(101, 1, 1).reports()[0].contains("wrong_by_panic"), "{}", ran.text);
+    assert!(ran.has(101, 2, 1).reports()[0].contains("wrong_by_panic"), "{}", ran.text);
 }
 
 #[test]
