@@ -14,7 +14,6 @@ mod hook;
 mod path;
 mod peer_group;
 mod peer_test;
-mod prints;
 mod remote;
 mod start_option;
 

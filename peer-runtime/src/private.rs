@@ -12,6 +12,4 @@ pub use crate::harness::{
     Moment, Repeat, Requirement, Returned, Role, ShouldPanic, TESTS, Test, Until, ct_peer_or_skip, ended, outcome, run,
     run_test, synchronous,
 };
-#[cfg(feature = "test")]
-pub use crate::scope::Printed;
 pub use crate::scope::{ct_peer, ct_peer_name, ct_peer_name_of};

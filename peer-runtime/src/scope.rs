@@ -42,7 +42,7 @@ pub(crate) use route::send_to_peer;
 #[cfg(feature = "harness")]
 pub(crate) use settle::take_panic;
 #[cfg(feature = "test")]
-pub use test_output::{Printed, TestWriter, test_writer};
+pub use test_output::{TestWriter, test_writer};
 #[cfg(feature = "test")]
 pub(crate) use {
     conclusion::{Conclusion, Occasion},

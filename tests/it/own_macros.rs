@@ -1,15 +1,11 @@
 //! `#[peer_test]` leaves a macro alone that only has the name of one of the standard library.
 
+#[macro_use]
+mod definitions;
+
 use peer::prelude::*;
 
-macro_rules! println {
-    ($text:literal) => {
-        $text.len()
-    };
-}
-
 #[peer_test]
-async fn it_gets_its_own_arguments() {
-    let length = println!("{a");
-    assert_eq!(length, 2);
+async fn a_println_from_another_file_gets_its_own_arguments() {
+    assert_eq!(println!("{a"), 2);
 }

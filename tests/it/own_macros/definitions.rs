@@ -1,0 +1,7 @@
+//! A macro that the file of the test neither defines nor imports by name.
+
+macro_rules! println {
+    ($text:literal) => {
+        $text.len()
+    };
+}
