@@ -7,6 +7,7 @@ mod imports;
 mod map;
 mod modules;
 mod package;
+mod procfs;
 mod source;
 
 #[test]
@@ -17,6 +18,11 @@ fn imports_follow_the_layers() {
 #[test]
 fn imports_form_no_cycle() {
     imports::cycles().none();
+}
+
+#[test]
+fn one_module_reads_proc() {
+    procfs::paths_elsewhere().none();
 }
 
 #[test]

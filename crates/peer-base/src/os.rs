@@ -1,11 +1,12 @@
 //! The operating-system boundary: the only unsafe code of this crate, and the only code that uses more than POSIX.
 //!
 //! `linux` and `portable` are two back ends with the same functions, and `build.rs` selects one of them. Both build on
-//! the modules `unix`, `processes` and `image`. Only `processes` and `image` contain macOS-specific files.
+//! the modules `unix`, `processes`, `procfs` and `image`. Only `processes` and `image` contain macOS-specific files.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 mod image;
 pub mod processes;
+pub mod procfs;
 
 mod unix;
 pub use unix::*;

@@ -1,8 +1,8 @@
 //! Reads the registers, memory, threads and sockets of a process on Linux. This is the only unsafe code of this crate.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
+mod blocked_call;
 mod map;
-mod process;
 mod ptrace;
 mod registers;
 mod signal_frame;
@@ -10,9 +10,10 @@ mod tcp_info;
 mod thread;
 pub(crate) mod tracer;
 
+pub(crate) use blocked_call::blocked_call;
 pub(crate) use map::map_file;
+pub(crate) use peer_base::os::procfs::Proc;
 pub(crate) use peer_base::os::*;
-pub(crate) use process::Inspected;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
 pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, tcp_counters};

@@ -201,7 +201,7 @@ impl OwnThread {
 /// the crash dump: the memory usage of the process, and all frames of the thread.
 pub fn describe(crash: &Sample) -> CrashReport {
     let frames = frames(Lines::All, crash).unwrap_or_default();
-    let status = |name| crash.status(name).unwrap_or("unknown");
+    let status = |name| crash.status.get(name).unwrap_or("unknown");
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
     text.extend(frames.iter().map(listing::line));

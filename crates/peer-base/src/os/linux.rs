@@ -7,7 +7,6 @@ mod own_process;
 mod own_stack;
 mod snapshot;
 mod spawned_threads;
-pub mod tcp_table;
 mod wakeups;
 
 pub use crash::catch_crashes;
@@ -22,5 +21,4 @@ pub use own_process::{
 pub use own_stack::{copy_own_stack, copy_process, copy_stack, thread_id};
 pub use snapshot::Snapshot;
 pub use spawned_threads::report_stack_overflow;
-pub use tcp_table::{TcpRow, TcpState};
 pub use wakeups::{Arrivals, Wakeups, acknowledge};

@@ -1,14 +1,14 @@
 //! Reads the kernel's process table. POSIX has no call for this, so each kernel has its own submodule with the same
 //! functions.
 
+#[cfg(target_os = "linux")]
+mod linux;
 #[cfg(target_os = "macos")]
 mod macos;
 mod pid;
-#[cfg(target_os = "linux")]
-mod procfs;
 
+#[cfg(target_os = "linux")]
+pub use linux::*;
 #[cfg(target_os = "macos")]
 pub use macos::*;
 pub use pid::pid;
-#[cfg(target_os = "linux")]
-pub use procfs::*;

@@ -8,7 +8,7 @@ use peer_base::util::timeouts::{Deadline, STOP_POLL};
 use super::observed::Delivery;
 use super::tracing::Look;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, CRASH_SIGNALS, Inspected, ThreadStatus, tracer};
+use crate::os::{self, CRASH_SIGNALS, Proc, ThreadStatus, tracer};
 use crate::traced::{self, InHandler};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.
@@ -35,7 +35,7 @@ impl Search {
     pub(super) fn run(&self) -> InHandler {
         let mut tids: Vec<u32> = match self.is_complete {
             true => self.handled.keys().copied().collect(),
-            false => Inspected(self.pid).threads().collect(),
+            false => Proc::of(self.pid).threads().collect(),
         };
         tids.sort_by_key(|tid| Some(*tid) != self.last);
         // Check both the installed handlers and the blocked signals, since either sign of a running handler can be

@@ -1,9 +1,7 @@
 //! Reads the state of another process's thread without stopping the thread.
 
-use std::fs::{self, File};
-use std::io::Read;
-
 use libc::c_int;
+use peer_base::os::procfs::{Fields, Proc};
 
 use crate::os::crash_notice::FrameRegisters;
 
@@ -11,20 +9,17 @@ use crate::os::crash_notice::FrameRegisters;
 const IGNORED_BY_DEFAULT: [c_int; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
 
 /// The text of `/proc/TID/status`.
-pub(crate) struct ThreadStatus(String);
+pub(crate) struct ThreadStatus(Fields);
 
 impl ThreadStatus {
     /// Returns `None` if the thread has ended.
     pub(crate) fn read(tid: u32) -> Option<Self> {
-        let mut bytes = Vec::with_capacity(4 << 10);
-        File::open(format!("/proc/{tid}/status")).ok()?.read_to_end(&mut bytes).ok()?;
-        // A thread name may contain invalid UTF-8.
-        Some(Self(String::from_utf8(bytes).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into())))
+        Proc::Id(tid).status().ok().map(Self)
     }
 
     /// The signals that the thread blocks. Signal 1 is the lowest bit.
     pub(crate) fn blocked(&self) -> u64 {
-        self.signals("\nSigBlk:\t")
+        self.0.signals("SigBlk")
     }
 
     pub(crate) fn blocks_any(&self, signals: &[c_int]) -> bool {
@@ -33,7 +28,7 @@ impl ThreadStatus {
 
     /// Whether the thread's process has a handler for any of these signals.
     pub(crate) fn catches_any(&self, signals: &[c_int]) -> bool {
-        self.signals("\nSigCgt:\t") & set_of(signals) != 0
+        self.0.signals("SigCgt") & set_of(signals) != 0
     }
 
     /// Whether the thread's process ignores `signal`, explicitly or by default.
@@ -41,28 +36,23 @@ impl ThreadStatus {
         if IGNORED_BY_DEFAULT.contains(&signal) {
             !self.catches_any(&[signal])
         } else {
-            self.signals("\nSigIgn:\t") & set_of(&[signal]) != 0
+            self.0.signals("SigIgn") & set_of(&[signal]) != 0
         }
     }
 
     /// Whether the thread is blocked in a system call that a signal can interrupt.
     pub(super) fn is_asleep(&self) -> bool {
-        self.0.contains("\nState:\tS")
+        self.0.state() == Some(b'S')
     }
 
     /// Whether the thread is in an uninterruptible wait in the kernel, such as for disk I/O.
     pub(crate) fn is_uninterruptible(&self) -> bool {
-        self.0.contains("\nState:\tD")
+        self.0.state() == Some(b'D')
     }
 
     /// Returns the thread's number of voluntary context switches.
     pub(super) fn waits(&self) -> Option<u64> {
-        self.0.rsplit_once("\nvoluntary_ctxt_switches:\t")?.1.lines().next()?.parse().ok()
-    }
-
-    fn signals(&self, field: &str) -> u64 {
-        let digits = self.0.split_once(field).and_then(|(_, rest)| rest.get(..16));
-        digits.and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or_default()
+        self.0.waits()
     }
 }
 
@@ -73,7 +63,7 @@ pub(super) fn set_of(signals: &[c_int]) -> u64 {
 /// Returns the program counter and the stack pointer of a blocked or stopped thread, with the other registers set to 0.
 /// Returns `None` if the thread is running or has exited.
 pub(crate) fn waiting_at(tid: u32) -> Option<FrameRegisters> {
-    let line = fs::read_to_string(format!("/proc/{tid}/syscall")).ok()?;
+    let line = Proc::Id(tid).text("syscall").ok()?;
     let mut last = line.trim_end().rsplit(' ').map(|word| u64::from_str_radix(word.strip_prefix("0x")?, 16).ok());
     Some([last.next()??, last.next()??, 0, 0])
 }

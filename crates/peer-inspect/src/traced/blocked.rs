@@ -8,7 +8,7 @@ use peer_base::diag::stack_frame::{StackFrame, released_package};
 use super::names::Lines;
 use super::sample::{self, Sample};
 use super::unwind;
-use crate::os::Inspected;
+use crate::os::Proc;
 use crate::os::stack_copy::ProcessCopy;
 
 /// The maximum number of bytes that are copied from the stack.
@@ -45,8 +45,8 @@ impl BlockedStack {
 }
 
 fn copy(tid: u32) -> Option<ProcessCopy> {
-    let process = Inspected(tid);
-    let (mut thread, maps) = (sample::read_blocked(&process.memory().ok()?, tid, STACK)?, process.mappings().ok()?);
+    let process = Proc::of(tid);
+    let (mut thread, maps) = (sample::read_blocked(&process.memory().ok()?, tid, STACK)?, process.maps().ok()?);
     thread.trim(&maps);
     thread.stack.shrink_to_fit();
     let maps = maps.split_inclusive('\n').filter(|line| line.contains(" r-xp ")).collect();

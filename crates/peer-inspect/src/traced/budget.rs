@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use rustix::process::{Resource, getrlimit};
 
-use crate::os::Inspected;
+use crate::os::Proc;
 
 /// The maximum total size of all heap copies, in bytes.
 pub(super) const TOTAL: u64 = 128 << 20;
@@ -49,13 +49,12 @@ pub(super) fn left(ceiling: u64) -> u64 {
     let is_near = |(resource, field): (Resource, &str)| {
         getrlimit(resource).current.is_some_and(|limit| own_usage(field).is_none_or(|used| used + SPARE > limit))
     };
-    if [(Resource::Data, "\nVmData:"), (Resource::As, "\nVmSize:")].into_iter().any(is_near) {
+    if [(Resource::Data, "VmData"), (Resource::As, "VmSize")].into_iter().any(is_near) {
         return 0;
     }
     ceiling.saturating_sub(USED.load(Ordering::Relaxed))
 }
 
 fn own_usage(field: &str) -> Option<u64> {
-    let status = Inspected::own().status().ok()?;
-    Some(status.split_once(field)?.1.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+    Proc::Own.status().ok()?.bytes(field)
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::exchange::{self, Exchange, Request, Status};
 use super::sockets::Endpoint;
-use crate::os::{self, Inspected};
+use crate::os::{self, Proc};
 
 /// How many closed connections are remembered.
 const CLOSED: usize = 256;
@@ -67,8 +67,9 @@ impl Connections {
     /// Reads the counters of all connections. Returns the time of that reading.
     pub(super) fn update(&mut self) -> Instant {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
-        for (inode, descriptor) in Inspected::own().sockets() {
-            let Ok(descriptor) = descriptor.try_into() else { continue };
+        // Duplicated descriptors share an inode.
+        let sockets: BTreeMap<_, _> = Proc::Own.sockets().into_iter().map(|(fd, inode)| (inode, fd)).collect();
+        for (inode, descriptor) in sockets {
             let Some(counters) = os::tcp_counters(descriptor) else { continue };
             let new = || {
                 let (local, remote) = os::connection_addresses(descriptor)?;

@@ -8,7 +8,7 @@ use super::sample::Sample;
 use super::unwind;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::stack_copy::{Registers, ThreadSample, end_of_stack};
-use crate::os::{self, Inspected, SignalFrame, ThreadStatus};
+use crate::os::{self, Proc, SignalFrame, ThreadStatus};
 
 /// The number of stack bytes that a normal search reads, which is enough for most handlers.
 const USUAL_STACK: usize = 96 << 10;
@@ -43,7 +43,7 @@ pub(crate) fn in_handler(
     let mut stack = os::read_memory(tid, start, USUAL_STACK);
     if is_deep
         && stack.len() == USUAL_STACK
-        && let Some(end) = Inspected(tid).mappings().ok().and_then(|maps| end_of_stack(&maps, start))
+        && let Some(end) = Proc::of(tid).maps().ok().and_then(|maps| end_of_stack(&maps, start))
     {
         stack = os::read_memory(tid, start, (end - start).min(DEEP_STACK) as usize);
     }

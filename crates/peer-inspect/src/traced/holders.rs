@@ -7,7 +7,7 @@ use super::memory::Memory;
 use super::sockets::Sockets;
 use super::tasks::{BOUNDED_CHANNELS, PARKING_LOCKS, Tasks};
 use super::thread::Thread;
-use crate::os::Inspected;
+use crate::os;
 
 /// Adds to `actor` what its thread waits for and which resources it holds. Both are derived from the thread's current
 /// system call and local variables.
@@ -17,7 +17,7 @@ pub(super) fn complete(
     (pid, memory, sockets): (u32, &Memory, &Sockets),
     tasks: Option<&Tasks<'_>>,
 ) {
-    let call = thread.tid.and_then(|tid| Inspected(pid).blocked_call(tid));
+    let call = thread.tid.and_then(|tid| os::blocked_call(pid, tid));
     let descriptor = call.filter(|call| call.stack_pointer == thread.stack_pointer).and_then(|call| call.descriptor);
     if let Some(socket) = descriptor.filter(|it| sockets.open.contains_key(it)).map(Resource::Socket) {
         actor.waits = vec![Wait { kind: WaitKind::Io, resource: Some(socket) }];

@@ -15,7 +15,7 @@ use super::memory::Memory;
 use super::module::Module;
 use super::progress::Unchanged;
 use super::sockets::{Endpoint, Sockets};
-use crate::os::Inspected;
+use crate::os::Proc;
 
 /// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
@@ -209,11 +209,11 @@ fn ceiling(status: Status, trace: Option<bool>) -> Option<u64> {
 
 /// The value of `PEER_TRACE` that a process was started with.
 fn trace_setting(pid: u32) -> Option<bool> {
-    let environment = Inspected(pid).environment().ok()?;
-    let value = environment.split(|byte| *byte == 0).find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
+    let environment = Proc::of(pid).strings("environ").ok()?;
+    let value = environment.iter().find_map(|variable| variable.strip_prefix(b"PEER_TRACE="))?;
     setting::switch(&String::from_utf8_lossy(value)).ok()
 }
 
 fn cancels_requests(pid: u32) -> bool {
-    Inspected(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
+    Proc::of(pid).executable().ok().and_then(|file| Module::of(&file)).is_some_and(Module::has_hyper)
 }

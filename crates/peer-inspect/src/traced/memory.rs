@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
 use super::budget::Chunk;
-use crate::os::Inspected;
+use crate::os::Proc;
 
 /// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK` for scanning a heap.
 const BLOCK: usize = 1 << 10;
@@ -24,7 +24,7 @@ pub(super) struct Memory {
 
 impl Memory {
     pub(super) fn of(pid: u32) -> io::Result<Self> {
-        Ok(Self { pid, file: Inspected(pid).memory()?, copy: Vec::new() })
+        Ok(Self { pid, file: Proc::of(pid).memory()?, copy: Vec::new() })
     }
 
     /// Returns how many bytes the heaps and stacks of the process use.
@@ -69,7 +69,7 @@ impl Memory {
             return self.copy.iter().try_for_each(|(start, chunk)| visit(*start, chunk.bytes()));
         }
         let (mut buffer, page) = (vec![0; CHUNK], rustix::param::page_size() as u64);
-        let table = Inspected(self.pid).page_table().ok();
+        let table = Proc::of(self.pid).open("pagemap").ok();
         for (_, heap) in self.heaps() {
             for first in (heap.start / page..heap.end / page).step_by(PAGES as usize) {
                 visit(first * page, &[])?;
@@ -87,7 +87,7 @@ impl Memory {
 
     /// Returns the private anonymous mappings, each with the number of bytes in use.
     fn heaps(&self) -> Vec<(u64, Range<u64>)> {
-        let text = Inspected(self.pid).mappings_with_usage().unwrap_or_default();
+        let text = Proc::of(self.pid).text("smaps").unwrap_or_default();
         let heap = |before: &str, after: &str| {
             let (start, end) = before.rsplit('\n').next()?.split_once('-')?;
             let [start, end] = [start, end].map(|text| u64::from_str_radix(text, 16).ok());

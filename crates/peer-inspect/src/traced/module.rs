@@ -17,7 +17,7 @@ use super::symbols::Symbols;
 use super::tasks::TaskTypes;
 use super::units::Units;
 use crate::os;
-use crate::os::Inspected;
+use crate::os::{Proc, procfs};
 
 /// An executable or a shared library. It stays mapped and parsed until this process exits, because most failures in a
 /// run need the same files.
@@ -120,15 +120,8 @@ pub(super) struct Mapping<'a> {
 
 /// Parses the executable mappings from the text of `/proc/PID/maps`.
 pub(super) fn code(maps: &str) -> impl Iterator<Item = Mapping<'_>> {
-    maps.lines().filter_map(|line| {
-        // `55d0-55d8 r-xp 00001000 fe:01 4711   /usr/bin/kv`
-        let (range, rest) = line.split_once(" r-xp ")?;
-        let (start, end) = range.split_once('-')?;
-        let (offset, rest) = rest.split_once(' ')?;
-        let path = &rest[rest.find('/')?..];
-        let number = |text| u64::from_str_radix(text, 16).ok();
-        Some(Mapping { start: number(start)?, end: number(end)?, offset: number(offset)?, path })
-    })
+    let code = procfs::mappings(maps).filter(|it| it.permissions == "r-xp");
+    code.filter_map(|it| Some(Mapping { start: it.start, end: it.end, offset: it.offset()?, path: it.path()? }))
 }
 
 impl Mapping<'_> {
@@ -145,7 +138,7 @@ impl Mapping<'_> {
     /// For a mapping on another host, finds the library in this process that is most likely the same. The two must have
     /// the same file name and code size.
     fn same_here(&self) -> Option<String> {
-        let maps = Inspected::own().mappings().ok()?;
+        let maps = Proc::Own.maps().ok()?;
         let shape = |mapping: &Mapping<'_>| {
             let name = mapping.path.rsplit('/').next().map(str::to_owned);
             (name, mapping.offset, mapping.end - mapping.start)

@@ -9,7 +9,7 @@ use super::actor::{Actor, Holding, Progress, Resource};
 use super::progress::{Baseline, Counters, Pace};
 use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
-use crate::os::Inspected;
+use crate::os;
 
 /// Of several tasks with identical frames, at most this many are watched. The others are assumed to behave like the
 /// last watched task.
@@ -113,7 +113,7 @@ fn of_thread(
         return (Progress::BlocksRuntime, true);
     }
     let Some((history, now)) = history.zip(Counters::of(process.pid, tid)) else { return (Progress::Moves, true) };
-    let is_there = Inspected(process.pid).blocked_call(tid).map(|call| call.stack_pointer == thread.stack_pointer);
+    let is_there = os::blocked_call(process.pid, tid).map(|call| call.stack_pointer == thread.stack_pointer);
     let keeps_task = actor.is_in_runtime && polled.iter().any(|task| thread.words.contains(task));
     let progress = match history.counters.until(now) {
         Progress::None if is_there == Some(false) && !keeps_task => Progress::Moves,

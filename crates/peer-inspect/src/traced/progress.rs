@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::timeouts::{Deadline, PROGRESS};
 
 use super::actor::Progress;
-use crate::os::Inspected;
+use crate::os::{self, Proc};
 
 /// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
 /// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls
@@ -100,10 +100,10 @@ impl Unchanged {
         let oldest = |(pid, tid): (u32, u32)| {
             let now = Counters::of(pid, tid)?;
             let before = self.0.get(&tid).filter(|(it, _)| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
-            let new = || (now, Inspected(pid).blocked_call(tid).map(|call| call.stack_pointer));
+            let new = || (now, os::blocked_call(pid, tid).map(|call| call.stack_pointer));
             Some((tid, before.copied().unwrap_or_else(new)))
         };
-        self.0 = pids.flat_map(|pid| Inspected(pid).threads().map(move |tid| (pid, tid))).filter_map(oldest).collect();
+        self.0 = pids.flat_map(|pid| Proc::of(pid).threads().map(move |tid| (pid, tid))).filter_map(oldest).collect();
     }
 }
 
@@ -129,7 +129,7 @@ impl Baseline {
             let unchanged_for = before.map(|(before, _)| before.time_until(counters)).unwrap_or_default();
             Some((tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) }))
         };
-        Self(Inspected(pid).threads().filter_map(history).collect())
+        Self(Proc::of(pid).threads().filter_map(history).collect())
     }
 
     pub(super) fn of(&self, tid: u32) -> Option<History> {
@@ -150,16 +150,15 @@ pub(super) struct Counters {
 
 impl Counters {
     pub(super) fn of(pid: u32, tid: u32) -> Option<Self> {
-        let status = Inspected(pid).thread_status(tid).ok()?;
-        let value = |name| status.split_once(name)?.1.split_whitespace().next();
-        let active = Inspected(pid)
-            .thread_schedule(tid)
+        let thread = Proc::of(pid).thread(tid);
+        let status = thread.status().ok()?;
+        let active = thread
+            .text("schedstat")
             .ok()
             .and_then(|text| text.split(' ').next()?.parse().ok())
             .filter(|time| *time > 0)
             .map(Duration::from_nanos);
-        let waits = value("\nvoluntary_ctxt_switches:")?.parse().ok()?;
-        Some(Self { at: Instant::now(), is_runnable: value("\nState:")? == "R", waits, active })
+        Some(Self { at: Instant::now(), is_runnable: status.state()? == b'R', waits: status.waits()?, active })
     }
 
     /// Returns whether the thread is runnable and has already used some CPU time.

@@ -10,9 +10,10 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::STOPPED;
 
 use crate::os::crash_notice::CrashNotice;
+use crate::os::procfs::{self, Fields};
 use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::os::tracer;
-use crate::os::{Inspected, ThreadStatus, waiting_at};
+use crate::os::{Proc, ThreadStatus, waiting_at};
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -33,7 +34,7 @@ pub struct Sample {
     /// The executable's path as listed in the mappings, and the open file. The path may no longer refer to that file.
     pub(super) executable: (String, File),
     /// The text of `/proc/PID/status`.
-    status: String,
+    pub(super) status: Fields,
     /// Whether the tracer found the process stopped by a signal. `status` does not show this for a traced process.
     was_stopped: bool,
     /// The threads that were not asleep just before the tracer stopped them.
@@ -65,23 +66,31 @@ impl fmt::Debug for Sample {
 impl Sample {
     /// Builds a sample from thread stacks that the process `pid` has copied by itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
-        let maps = Inspected(pid).mappings()?;
+        let maps = Proc::of(pid).maps()?;
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
-        let executable = (Inspected(pid).executable_name()?, Inspected(pid).executable()?);
-        let status = Inspected(pid).status()?;
+        let executable = (Proc::of(pid).executable_name()?, Proc::of(pid).executable()?);
+        let status = Proc::of(pid).status()?;
         Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
     }
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
     /// as the current process.
     pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
-        let executable = (executable, Inspected::own().executable()?);
-        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: false })
+        let executable = (executable, Proc::Own.executable()?);
+        Ok(Self {
+            threads,
+            maps,
+            executable,
+            status: Fields(status),
+            was_stopped: false,
+            awake: Vec::new(),
+            is_here: false,
+        })
     }
 
     /// Builds a sample from the stack of a process that ran on this machine, and that may have ended.
     pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
-        let (threads, maps, status) = (copy.threads.clone(), copy.maps.clone(), copy.status.clone());
+        let (threads, maps, status) = (copy.threads.clone(), copy.maps.clone(), Fields(copy.status.clone()));
         let executable = (copy.executable.clone(), File::open(&copy.executable)?);
         Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
     }
@@ -89,35 +98,28 @@ impl Sample {
     /// Samples the thread that crashes.
     pub(super) fn of_crash(pid: u32, CrashNotice { registers }: CrashNotice) -> io::Result<Self> {
         // Read the memory through `/proc`, because some containers forbid the tracing system calls.
-        let memory = Inspected(pid).memory()?;
+        let memory = Proc::of(pid).memory()?;
         Self::copied(pid, vec![read_stack(&memory, Registers::at_crash(registers), STACK)])
     }
 
     /// Whether a signal such as SIGSTOP had stopped the process.
     pub(super) fn is_stopped(&self) -> bool {
-        self.was_stopped || self.status("State").is_some_and(|state| state.starts_with('T'))
+        self.was_stopped || self.status.state() == Some(b'T')
     }
 
     /// Returns whether the stack of the sample's first thread has overflowed.
     pub(super) fn has_overflowed(&self) -> bool {
         let Some(thread) = self.threads.first() else { return false };
-        let readable = self.maps.lines().filter_map(|line| line.split_once(" rw")?.0.split_once('-'));
-        let mut ranges = readable
-            .filter_map(|(start, end)| Some(u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?));
-        !ranges.any(|range| range.contains(&thread.registers.sp.saturating_sub(RED_ZONE)))
-    }
-
-    /// Returns the value of a field in `/proc/PID/status`.
-    pub(super) fn status(&self, name: &str) -> Option<&str> {
-        self.status.lines().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
+        let lowest = thread.registers.sp.saturating_sub(RED_ZONE);
+        !procfs::mappings(&self.maps).any(|it| it.permissions.starts_with("rw") && (it.start..it.end).contains(&lowest))
     }
 
     fn traced(pid: u32) -> io::Result<Self> {
-        let memory = Inspected(pid).memory()?;
+        let memory = Proc::of(pid).memory()?;
         // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
-        let tids: Vec<u32> = Inspected(pid).threads().collect();
-        let is_awake = |tid: &u32| Inspected(pid).thread_status(*tid).is_ok_and(|it| !it.contains("\nState:\tS"));
+        let tids: Vec<u32> = Proc::of(pid).threads().collect();
+        let is_awake = |tid: &u32| Proc::of(pid).thread(*tid).status().is_ok_and(|it| it.state() != Some(b'S'));
         let awake = tids.iter().copied().filter(is_awake).collect();
         let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
         if halt.threads.is_empty() && !sample.is_stopped() {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::os::fd::RawFd;
 
-use crate::os::{Inspected, TcpRow, TcpState};
+use crate::os::procfs::{Proc, TcpRow, TcpState};
 
 /// One end of a connection. A listener has no remote address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,22 +53,26 @@ impl Sockets {
     pub(super) fn of_all(pids: &[u32]) -> BTreeMap<u32, Self> {
         let mut tables = BTreeMap::new();
         let of = |&pid: &u32| {
-            let descriptors = Inspected(pid).socket_descriptors();
+            let descriptors = Proc::of(pid).sockets();
             if descriptors.is_empty() {
                 return (pid, Self::default());
             }
-            let namespace = Inspected(pid).network_namespace().map_err(|_| pid);
-            let table = tables.entry(namespace).or_insert_with(|| Inspected(pid).tcp_table());
+            let namespace = Proc::of(pid).network_namespace().map_err(|_| pid);
+            let table = tables.entry(namespace).or_insert_with(|| Proc::of(pid).tcp_table());
             (pid, Self::read(&descriptors, table))
         };
         pids.iter().map(of).collect()
     }
 
     /// Selects a process's sockets from the TCP table. `descriptors` lists pairs of file descriptor and inode.
-    fn read(descriptors: &[(u64, u64)], table: &[TcpRow]) -> Self {
-        let rows: Vec<(u64, Socket)> = table.iter().map(|row| (row.inode, socket(row))).collect();
+    fn read(descriptors: &[(RawFd, u64)], table: &[TcpRow]) -> Self {
+        // A connection without an inode waits to be accepted, unless its owner has closed it or the handshake goes on.
+        let table = table.iter().filter(|row| row.inode != 0 || row.state != TcpState::Changing);
+        let rows: Vec<(u64, Socket)> = table.map(|row| (row.inode, socket(row))).collect();
         let by_inode: BTreeMap<u64, Socket> = rows.iter().copied().collect();
-        let open = descriptors.iter().filter_map(|(descriptor, inode)| Some((*descriptor, *by_inode.get(inode)?)));
+        let open = descriptors
+            .iter()
+            .filter_map(|(descriptor, inode)| Some((descriptor.unsigned_abs().into(), *by_inode.get(inode)?)));
         let listening = Self { open: open.collect(), unaccepted: Vec::new() };
         let queued = rows.iter().filter(|(inode, it)| *inode == 0 && listening.listener(it.endpoint.local).is_some());
         Self { unaccepted: queued.map(|(_, socket)| *socket).collect(), ..listening }

@@ -1,6 +1,5 @@
 //! Finds functions of this ELF executable by their names, in its symbol table.
 
-use std::fs::File;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 
@@ -9,6 +8,7 @@ use object::elf::SHT_SYMTAB;
 use object::read::elf::{FileHeader, SectionHeader, Sym};
 
 use crate::os::find;
+use crate::os::procfs::Proc;
 
 #[cfg(target_pointer_width = "64")]
 type Header = object::elf::FileHeader64<NativeEndian>;
@@ -30,7 +30,7 @@ impl Functions {
     }
 
     fn code_of(part: &str) -> Option<Vec<Range<usize>>> {
-        let file = File::open("/proc/self/exe").ok()?;
+        let file = Proc::Own.executable().ok()?;
         let size = usize::try_from(file.metadata().ok()?.len()).ok()?;
         // SAFETY: this creates a new read-only mapping of the running executable. The kernel forbids writes to that
         // file, so the bytes cannot change. The result borrows nothing from the mapping.

@@ -15,6 +15,7 @@ use super::hold;
 use super::interception::Interception;
 use super::namespaces::Joining;
 use super::signals::SignalFd;
+use crate::os::procfs::Proc;
 use crate::os::unix::{SpawnPlan, Step, open_files};
 
 /// The size of the stack that the child uses before `execve`. A small stack is enough, because the child only makes
@@ -191,6 +192,5 @@ fn closes_ranges() -> bool {
 }
 
 fn highest_descriptor() -> RawFd {
-    let open = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
-    open.filter_map(|fd| fd.file_name().to_str()?.parse().ok()).max().unwrap_or_default()
+    Proc::Own.descriptors().max().unwrap_or_default()
 }

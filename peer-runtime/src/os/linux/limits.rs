@@ -1,13 +1,14 @@
 //! Reads the resource usage and limits of processes from `/proc` and `/sys`, without affecting the processes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
+use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 
 use super::orphans::listed_children;
 use super::turns::wait_for_turns;
 use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
-use crate::os::tcp_table::{self, TcpState};
+use crate::os::procfs::{Fields, Proc, TcpState};
 
 /// The maximum number of processes that are read per process tree.
 const PROCESSES: usize = 64;
@@ -53,65 +54,56 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
         processes.iter().filter_map(usage).max_by_key(|usage| (usage.percent(), usage.used))
     };
     let memory = [
-        (MemoryLimit::AddressSpace, nearest(&|process| process.memory("VmSize:", "Max address space"))),
-        (MemoryLimit::Data, nearest(&|process| process.memory("VmData:", "Max data size"))),
+        (MemoryLimit::AddressSpace, nearest(&|process| process.memory("VmSize", "Max address space"))),
+        (MemoryLimit::Data, nearest(&|process| process.memory("VmData", "Max data size"))),
         (
             MemoryLimit::ControlGroup,
-            control_group(Path::new("/sys/fs/cgroup"), &read(processes[0].path.join("cgroup"))),
+            control_group(Path::new("/sys/fs/cgroup"), &Proc::Id(pids[0]).text("cgroup").unwrap_or_default()),
         ),
     ];
     // Deduplicate by inode, since a child may have inherited a listening socket.
     let listeners: BTreeMap<u64, Listener> = processes.iter().flat_map(|it| it.listeners(namespaces)).collect();
     Limits {
         descriptors: nearest(&Process::descriptors),
-        resident: processes.iter().filter_map(|process| process.bytes("VmRSS:")).max(),
+        resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
         memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
         listeners: listeners.into_values().collect(),
     }
 }
 
 struct Process {
-    path: PathBuf,
-    status: String,
-    limits: String,
+    files: Proc,
+    status: Fields,
+    limits: Fields,
     /// The open descriptors. Empty if the process has exited or belongs to another user.
-    descriptors: Vec<u64>,
+    descriptors: Vec<RawFd>,
 }
 
 impl Process {
     fn read(pid: u32) -> Self {
-        let path = PathBuf::from(format!("/proc/{pid}"));
-        let entries = fs::read_dir(path.join("fd")).into_iter().flatten().flatten();
-        let descriptors = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
-        Self { status: read(path.join("status")), limits: read(path.join("limits")), descriptors, path }
+        let files = Proc::Id(pid);
+        let (status, limits) = (files.status().unwrap_or_default(), files.limits().unwrap_or_default());
+        Self { files, status, limits, descriptors: files.descriptors().collect() }
     }
 
     /// Returns the number of open descriptors and the limit `RLIMIT_NOFILE`. The kernel applies the limit to descriptor
     /// numbers, so only descriptors numbered below the limit are counted.
     fn descriptors(&self) -> Option<Usage> {
-        let limit = number(&self.limits, "Max open files").filter(|_| !self.descriptors.is_empty())?;
-        Some(Usage { used: self.descriptors.iter().filter(|number| **number < limit).count() as u64, limit })
-    }
-
-    fn bytes(&self, field: &str) -> Option<u64> {
-        number(&self.status, field)?.checked_mul(1 << 10)
+        let limit = self.limits.number("Max open files").filter(|_| !self.descriptors.is_empty())?;
+        Some(Usage { used: self.descriptors.iter().filter(|fd| (**fd as u64) < limit).count() as u64, limit })
     }
 
     fn memory(&self, field: &str, limit: &str) -> Option<Usage> {
-        Some(Usage { used: self.bytes(field)?, limit: number(&self.limits, limit)? })
+        Some(Usage { used: self.status.bytes(field)?, limit: self.limits.number(limit)? })
     }
 
     fn listeners(&self, namespaces: &mut Namespaces) -> Vec<(u64, Listener)> {
-        let inode = |descriptor: &u64| {
-            let target = fs::read_link(self.path.join(format!("fd/{descriptor}"))).ok()?;
-            target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
-        };
-        let sockets: BTreeSet<u64> = self.descriptors.iter().filter_map(inode).collect();
-        let Some(namespace) = fs::read_link(self.path.join("ns/net")).ok().filter(|_| !sockets.is_empty()) else {
+        let sockets: Vec<u64> = self.descriptors.iter().filter_map(|fd| self.files.socket(*fd)).collect();
+        let Some(namespace) = self.files.network_namespace().ok().filter(|_| !sockets.is_empty()) else {
             return Vec::new();
         };
         let all = namespaces.entry(namespace).or_insert_with(|| {
-            let rows = tcp_table::read(&self.path).into_iter().filter(|row| row.state == TcpState::Listening);
+            let rows = self.files.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
             rows.map(|row| (row.inode, Listener { port: row.local.port(), unaccepted: row.queued })).collect()
         });
         sockets.into_iter().filter_map(|inode| Some((inode, *all.get(&inode)?))).collect()
@@ -124,35 +116,26 @@ fn control_group(mount: &Path, membership: &str) -> Option<Usage> {
     let of_line = |line: &str| {
         let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
         let (mount, limit, used, caches) = match controllers {
-            "" => (mount.to_owned(), "memory.max", "memory.current", ["active_file ", "inactive_file "]),
+            "" => (mount.to_owned(), "memory.max", "memory.current", ["active_file", "inactive_file"]),
             "memory" => (
                 mount.join("memory"),
                 "memory.limit_in_bytes",
                 "memory.usage_in_bytes",
-                ["total_active_file ", "total_inactive_file "],
+                ["total_active_file", "total_inactive_file"],
             ),
             _ => return None,
         };
         let usage = |group: &Path| {
-            let file = |name| read(mount.join(group).join(name));
-            let limit = number(&file(limit), "").filter(|limit| *limit < UNLIMITED)?;
-            let statistics = file("memory.stat");
-            let cached = caches.iter().filter_map(|name| number(&statistics, name)).sum();
-            Some(Usage { used: number(&file(used), "")?.saturating_sub(cached), limit })
+            let file = |name| fs::read_to_string(mount.join(group).join(name)).unwrap_or_default();
+            let number = |name| file(name).trim().parse::<u64>().ok();
+            let limit = number(limit).filter(|limit| *limit < UNLIMITED)?;
+            let statistics = Fields(file("memory.stat"));
+            let cached = caches.iter().filter_map(|name| statistics.number(name)).sum();
+            Some(Usage { used: number(used)?.saturating_sub(cached), limit })
         };
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(usage).max_by_key(|usage| usage.percent())
     };
     membership.lines().find_map(of_line)
-}
-
-/// Parses the first word after `name` on the line that starts with `name`. Returns `None` for `unlimited` and `max`.
-fn number(text: &str, name: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
-}
-
-/// Reads a file as text, and replaces invalid UTF-8, which a process name may contain.
-fn read(path: PathBuf) -> String {
-    String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }
 
 #[cfg(test)]
@@ -181,14 +164,14 @@ mod tests {
     #[test]
     fn only_soft_limits_that_are_set_count() {
         let process = Process {
-            path: PathBuf::new(),
-            status: "Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned(),
-            limits: "Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\nMax address space  4194304  unlimited  bytes\n".to_owned(),
+            files: Proc::Own,
+            status: Fields("Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned()),
+            limits: Fields("Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\nMax address space  4194304  unlimited  bytes\n".to_owned()),
             descriptors: vec![0, 1, 2, 1000],
         };
         assert_eq!(process.descriptors(), Some(Usage { used: 3, limit: 3 }));
-        assert_eq!(process.memory("VmSize:", "Max address space"), Some(Usage { used: 2 << 20, limit: 4 << 20 }));
-        assert_eq!(process.memory("VmData:", "Max data size"), None);
+        assert_eq!(process.memory("VmSize", "Max address space"), Some(Usage { used: 2 << 20, limit: 4 << 20 }));
+        assert_eq!(process.memory("VmData", "Max data size"), None);
     }
 
     #[test]

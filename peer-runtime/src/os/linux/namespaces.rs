@@ -6,6 +6,8 @@ use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::os::unix::ffi::OsStringExt;
 
+use crate::os::procfs::Proc;
+
 /// The namespaces that a new process joins.
 pub(super) struct Joining {
     namespaces: Vec<File>,
@@ -21,7 +23,7 @@ impl Joining {
             return Ok(None);
         }
         let namespaces = paths.iter().map(File::open).collect::<io::Result<_>>()?;
-        let directory = fs::read_link(format!("/proc/self/fd/{}", directory.as_raw_fd()))?;
+        let directory = fs::read_link(Proc::Own.descriptor(directory.as_raw_fd()))?;
         Ok(Some(Self { namespaces, directory: CString::new(directory.into_os_string().into_vec())? }))
     }
 

@@ -15,7 +15,6 @@ mod redirect;
 mod refusal;
 mod search;
 mod suspended;
-mod tcp_table;
 mod wrappers;
 
 pub(crate) use fabric::Fabric;

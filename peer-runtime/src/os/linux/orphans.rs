@@ -2,11 +2,12 @@
 //! orphaned descendants. An inherited tag shows which peer each orphan descends from.
 
 use std::collections::{HashMap, HashSet};
-use std::{fs, io};
+use std::io;
 
 use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
 use crate::os::processes::{self, Seen};
+use crate::os::procfs::Proc;
 use crate::os::unix::process_tag::{self, ProcessTag};
 
 /// The orphaned processes that descend from peers.
@@ -32,7 +33,7 @@ impl Orphans {
     /// Lists the keeper's children: the peers and the adopted orphans, including those that have exited but are not yet
     /// reaped.
     pub(crate) fn list(&mut self) -> Vec<u32> {
-        fs::read_to_string("/proc/thread-self/children").map(|list| pids(&list)).unwrap_or_else(|_| {
+        Proc::OwnThread.children().unwrap_or_else(|_| {
             let own = std::process::id();
             processes::all().filter(|pid| Seen::read(*pid).is_some_and(|seen| seen.parent == own)).collect()
         })
@@ -51,21 +52,14 @@ impl Orphans {
 /// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the kernel does not list
 /// children.
 pub(crate) fn listed_children(parent: u32) -> Option<Vec<u32>> {
-    let threads = fs::read_dir(format!("/proc/{parent}/task")).ok()?.flatten();
-    let lists: Vec<_> = threads.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok()).collect();
-    (!lists.is_empty()).then(|| pids(&lists.join(" ")))
-}
-
-fn pids(list: &str) -> Vec<u32> {
-    list.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect()
+    let lists: Vec<_> = Proc::Id(parent).threads().filter_map(|tid| Proc::Task(parent, tid).children().ok()).collect();
+    (!lists.is_empty()).then(|| lists.concat())
 }
 
 /// The tag of a process: see [`process_tag`].
 fn tag(pid: u32) -> Option<ProcessTag> {
-    let limits = fs::read_to_string(format!("/proc/{pid}/limits")).ok()?;
-    let line = limits.lines().find_map(|line| line.strip_prefix("Max file locks"))?;
     // The value `unlimited` fails to parse, which means that the process has no tag.
-    line.split_ascii_whitespace().next()?.parse().ok()
+    Proc::Id(pid).limits().ok()?.number("Max file locks")
 }
 
 pub(crate) fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {

@@ -5,12 +5,14 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
 
+use crate::os::procfs::Proc;
+
 /// Opens the standard error of the parent process. Returns `None` if it is the same file as the standard error of this
 /// process.
 pub(crate) fn stderr_of_parent() -> Option<File> {
     let parent = getppid()?;
-    let path = format!("/proc/{}/fd/2", parent.as_raw_nonzero());
-    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata("/proc/self/fd/2").ok()?);
+    let path = Proc::Id(parent.as_raw_nonzero().get().unsigned_abs()).descriptor(2);
+    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata(Proc::Own.descriptor(2)).ok()?);
     if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
         return None;
     }

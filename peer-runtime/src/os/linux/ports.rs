@@ -1,26 +1,28 @@
 //! The ports and routes of this network namespace.
 
+use std::io;
 use std::ops::RangeInclusive;
-use std::{fs, io};
 
 #[cfg(hosts)]
 use peer_base::util::name;
 
+use crate::os::procfs::{Proc, sysctl};
+
 /// Whether the kernel lists a UDP socket with this local port.
 pub(crate) fn is_listed_for_udp(port: u16) -> io::Result<bool> {
     // A machine without IPv6 lacks the second table.
-    let tables = fs::read_to_string("/proc/net/udp")? + &fs::read_to_string("/proc/net/udp6").unwrap_or_default();
+    let tables = Proc::Own.text("net/udp")? + &Proc::Own.text("net/udp6").unwrap_or_default();
     let port = format!(":{port:04X}");
     Ok(tables.lines().filter_map(|socket| socket.split_whitespace().nth(1)).any(|local| local.ends_with(&port)))
 }
 
 /// Returns the port range from which the kernel picks the local ports of outgoing connections.
 pub(crate) fn ephemeral_ports() -> Option<RangeInclusive<u16>> {
-    ephemeral(&fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").ok()?)
+    ephemeral(&sysctl("net/ipv4/ip_local_port_range").ok()?)
 }
 
 pub(crate) fn reserved_ports() -> Vec<RangeInclusive<u16>> {
-    reserved(&fs::read_to_string("/proc/sys/net/ipv4/ip_local_reserved_ports").unwrap_or_default())
+    reserved(&sysctl("net/ipv4/ip_local_reserved_ports").unwrap_or_default())
 }
 
 /// Parses a range of ports: two numbers, with white space between them.
@@ -41,7 +43,7 @@ fn reserved(text: &str) -> Vec<RangeInclusive<u16>> {
 /// The interface that has the default route.
 #[cfg(hosts)]
 pub(crate) fn default_interface() -> Option<String> {
-    default_route(&fs::read_to_string("/proc/net/route").ok()?).map(str::to_owned)
+    default_route(&Proc::Own.text("net/route").ok()?).map(str::to_owned)
 }
 
 #[cfg(hosts)]
@@ -56,8 +58,8 @@ fn default_route(routes: &str) -> Option<&str> {
 /// string.
 #[cfg(hosts)]
 pub(crate) fn network_identity() -> String {
-    let kernel = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
-    format!("{kernel}{}", fs::read_link("/proc/self/ns/net").unwrap_or_default().display())
+    let kernel = sysctl("kernel/random/boot_id").unwrap_or_else(|_| name::full_host());
+    format!("{kernel}\n{}", Proc::Own.network_namespace().unwrap_or_default().display())
 }
 
 #[cfg(test)]

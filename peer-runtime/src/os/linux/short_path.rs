@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags};
 
+use crate::os::procfs::Proc;
+
 /// A short path to a file. The path is valid until this value is dropped.
 pub(crate) struct ShortPath(OwnedFd);
 
@@ -15,6 +17,6 @@ impl ShortPath {
     }
 
     pub(crate) fn path(&self) -> PathBuf {
-        format!("/proc/self/fd/{}", self.0.as_raw_fd()).into()
+        Proc::Own.descriptor(self.0.as_raw_fd())
     }
 }

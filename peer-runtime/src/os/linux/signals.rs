@@ -4,6 +4,7 @@ use std::io;
 use std::os::fd::{AsFd, BorrowedFd, FromRawFd, OwnedFd};
 
 use crate::os::processes;
+use crate::os::procfs::Proc;
 use crate::os::{Start, reset_signals};
 
 /// A descriptor that becomes readable when a child has exited. Holding this value also proves that the process is
@@ -45,9 +46,7 @@ pub(crate) fn close_from(_: &Start, first: u32) {
         return;
     }
     // `close_range` failed because the kernel is old or a seccomp filter refuses it. Close the descriptors one by one.
-    let open = std::fs::read_dir("/proc/self/fd").into_iter().flatten().flatten();
-    let open: Vec<i32> = open.filter_map(|fd| fd.file_name().to_str()?.parse().ok()).collect();
-    for fd in open.into_iter().filter(|fd| fd.unsigned_abs() >= first) {
+    for fd in Proc::Own.descriptors().filter(|fd| fd.unsigned_abs() >= first) {
         // SAFETY: nothing owns these descriptors before `main`. The descriptor that was used to list them is already
         // closed.
         unsafe { libc::close(fd) };

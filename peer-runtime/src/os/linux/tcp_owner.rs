@@ -1,14 +1,13 @@
 //! The process at the other end of a TCP connection on this machine.
 
+use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::path::Path;
-use std::{fs, io};
 
 use socket2::SockRef;
 
 use super::orphans::listed_children;
-use crate::os::tcp_table;
+use crate::os::procfs::Proc;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.
 pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
@@ -20,18 +19,15 @@ pub(crate) fn is_connected_to(socket: &OwnedFd, pid: u32) -> io::Result<bool> {
     let (Some(ours), Some(theirs)) = (address(socket.local_addr()), address(socket.peer_addr())) else {
         return Ok(false);
     };
-    let mut rows = tcp_table::of_family(Path::new("/proc/self"), ours.is_ipv4()).into_iter();
+    let mut rows = Proc::Own.tcp_table_of_family(ours.is_ipv4()).into_iter();
     let row = rows.find(|row| (row.local, row.remote) == (theirs, ours));
-    Ok(row.is_some_and(|row| has(pid, &format!("socket:[{}]", row.inode))))
+    Ok(row.is_some_and(|row| has(pid, row.inode)))
 }
 
-/// Whether the process or one of its descendants has this file open.
-fn has(pid: u32, file: &str) -> bool {
-    let files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-    if files.into_iter().any(|entry| fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == file)) {
-        return true;
-    }
-    listed_children(pid).into_iter().flatten().any(|child| has(child, file))
+/// Whether the process or one of its descendants has the socket with this inode number open.
+fn has(pid: u32, inode: u64) -> bool {
+    Proc::Id(pid).sockets().iter().any(|(_, open)| *open == inode)
+        || listed_children(pid).into_iter().flatten().any(|child| has(child, inode))
 }
 
 #[cfg(test)]

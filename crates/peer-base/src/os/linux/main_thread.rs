@@ -1,8 +1,6 @@
 //! Detects whether the main thread of this process has blocked since a given moment.
 
-use std::fs;
-
-use crate::os::processes;
+use crate::os::procfs::{Proc, Stat};
 
 /// A snapshot of the main thread's scheduling counters.
 #[derive(Debug)]
@@ -32,14 +30,9 @@ struct Activity {
 
 impl Activity {
     fn read() -> Option<Self> {
-        let pid = std::process::id();
-        let stat = fs::read(format!("/proc/self/task/{pid}/stat")).ok()?;
-        let mut fields = processes::after_name(&stat)?;
-        // The state is field 3 of the `stat` file, and the major fault count is field 12.
-        let (state, major_faults) = (fields.next()?.bytes().next()?, fields.nth(8)?.parse().ok()?);
-        let status = fs::read_to_string("/proc/self/status").ok()?;
-        let switches = status.lines().find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
-        Some(Self { state, switches: switches.trim().parse().ok()?, major_faults })
+        let stat = Proc::OwnTask(std::process::id()).stat().ok()?;
+        let switches = Proc::Own.status().ok()?.waits()?;
+        Some(Self { state: stat.state()?, switches, major_faults: stat.number(Stat::MAJOR_FAULTS)? })
     }
 
     /// Whether the thread has blocked since `before`.

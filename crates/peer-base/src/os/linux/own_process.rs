@@ -6,6 +6,8 @@ use std::path::PathBuf;
 
 use rustix::process::{PTracer, Signal, parent_process_death_signal, set_ptracer};
 
+use crate::os::procfs::Proc;
+
 unsafe extern "C" {
     /// A GNU C library extension: like `atexit`, but the handler receives the exit status.
     fn on_exit(run: extern "C" fn(c_int, *mut c_void), argument: *mut c_void) -> c_int;
@@ -35,7 +37,7 @@ pub fn allow_debugger() -> &'static str {
 /// their weights.
 pub fn set_session_priority(nice: i32) {
     // Often fails for lack of permission.
-    let _ = fs::write("/proc/self/autogroup", nice.to_string());
+    let _ = fs::write(Proc::Own.path("autogroup"), nice.to_string());
 }
 
 /// Whether the kernel kills this process when its parent ends. Each thread has its own parent-death signal, and this
@@ -51,5 +53,5 @@ pub fn terminal_variable() -> Option<Vec<u8>> {
 
 /// Returns a path to the standard input of the origin process `pid`.
 pub fn input_of_origin(pid: u32) -> PathBuf {
-    format!("/proc/{pid}/fd/0").into()
+    Proc::Id(pid).descriptor(0)
 }

@@ -1,7 +1,6 @@
 //! Copies the stacks of this process's threads. A process cannot trace itself, so a signal makes each thread copy its
 //! own stack.
 
-use std::fs::{self, File};
 use std::os::fd::{AsRawFd, RawFd};
 use std::os::unix::fs::FileExt;
 use std::ptr;
@@ -11,6 +10,7 @@ use libc::{c_int, c_void};
 
 use super::crash;
 use super::snapshot::Snapshot;
+use crate::os::procfs::{Fields, Proc};
 use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::util::mutex::Mutex;
 use crate::util::timeouts::Deadline;
@@ -39,12 +39,10 @@ static REQUEST: AtomicPtr<Copy> = AtomicPtr::new(ptr::null_mut());
 /// Copies the stacks of all threads of this process except the calling thread. Omits each thread that has not answered
 /// by the deadline.
 pub fn copy_process(deadline: Deadline) -> Option<ProcessCopy> {
-    let tasks = fs::read_dir("/proc/self/task").ok()?;
-    let tids = tasks.filter_map(|task| task.ok()?.file_name().to_str()?.parse().ok());
-    let others = tids.filter(|tid| *tid != thread_id());
+    let others = Proc::Own.threads().filter(|tid| *tid != thread_id());
     let mut threads: Vec<_> = others.filter_map(|tid| copy_stack(tid, deadline)).collect();
-    let [maps, status] = ["/proc/self/maps", "/proc/self/status"].map(|it| fs::read_to_string(it).unwrap_or_default());
-    let executable = fs::read_link("/proc/self/exe").unwrap_or_default().to_string_lossy().into_owned();
+    let (maps, Fields(status)) = (Proc::Own.maps().ok()?, Proc::Own.status().unwrap_or_default());
+    let executable = Proc::Own.executable_name().unwrap_or_default();
     threads.iter_mut().for_each(|thread| thread.trim(&maps));
     Some(ProcessCopy { threads, maps, executable, status })
 }
@@ -56,7 +54,7 @@ fn sample(registers: Registers, stack: Vec<u8>) -> ThreadSample {
 /// Returns the registers of a thread, and its stack starting at the stack pointer. Returns `None` if the thread does
 /// not respond before the deadline. That happens if the thread has exited or blocks the signal.
 pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
-    let memory = File::open("/proc/self/mem").ok()?;
+    let memory = Proc::Own.memory().ok()?;
     let (descriptor, is_done) = (memory.as_raw_fd(), AtomicBool::new(false));
     let copy = Copy { registers: Snapshot::default(), stack: vec![0; STACK], memory: descriptor, is_done };
     let _turn = TURN.lock();
@@ -92,7 +90,7 @@ pub fn copy_stack(tid: u32, deadline: Deadline) -> Option<ThreadSample> {
 /// Returns the registers and the stack of the calling thread.
 #[inline(never)]
 pub fn copy_own_stack() -> Option<ThreadSample> {
-    let (memory, mut stack) = (File::open("/proc/self/mem").ok()?, vec![0; STACK]);
+    let (memory, mut stack) = (Proc::Own.memory().ok()?, vec![0; STACK]);
     let registers = crash::registers(&crash::own_context());
     let size = memory.read_at(&mut stack, registers[1]).ok()?;
     stack.truncate(size);

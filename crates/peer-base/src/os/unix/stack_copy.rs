@@ -4,6 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::crash_notice::FrameRegisters;
+use crate::os::procfs;
 
 /// The registers that an unwinder needs.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -65,10 +66,6 @@ impl ThreadSample {
 /// Returns the end of the stack that contains `address`, given the text of `/proc/PID/maps`. Unreadable mappings are
 /// skipped, because after a stack overflow `address` lies in the guard mapping below the stack.
 pub fn end_of_stack(maps: &str, address: u64) -> Option<u64> {
-    let number = |text| u64::from_str_radix(text, 16).ok();
-    let mappings = maps.lines().filter_map(|line| {
-        let (range, rest) = line.split_once(' ')?;
-        Some((number(range.split_once('-')?.1)?, rest.starts_with('r')))
-    });
-    mappings.skip_while(|(end, _)| *end <= address).find(|(_, is_readable)| *is_readable).map(|(end, _)| end)
+    let mut above = procfs::mappings(maps).skip_while(|mapping| mapping.end <= address);
+    Some(above.find(|mapping| mapping.permissions.starts_with('r'))?.end)
 }

@@ -14,8 +14,8 @@ use super::repeat::{Repair, Repeat};
 use super::shared::{Difference, Facts, HaltRequest, TracerState};
 use super::sleeps::Sleep;
 use crate::os::CRASH_SIGNALS;
-use crate::os::process::Inspected;
 use crate::os::processes::Seen;
+use crate::os::procfs::Proc;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
@@ -210,7 +210,7 @@ impl Session {
 
     fn seize_all(&mut self) {
         // Repeat until no new thread is found, because a thread that is not yet attached can start further threads.
-        while Inspected(self.pid).threads().filter(|tid| self.seize(*tid)).count() > 0 {}
+        while Proc::of(self.pid).threads().filter(|tid| self.seize(*tid)).count() > 0 {}
     }
 
     /// Returns false if the thread is traced already, or cannot be traced.

@@ -1,12 +1,14 @@
 //! Reads and changes which pages of a file are in the kernel's page cache. All ranges are in pages.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::num::NonZeroU64;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 
 use rustix::fs::Advice;
+
+use crate::os::procfs;
 
 const PAGE: u64 = 4096;
 /// The number of the system call `cachestat` of Linux 6.5. It is the same on all architectures.
@@ -96,7 +98,6 @@ impl<'a> PageCache<'a> {
 /// Counts how often this machine has forgotten which pages were in use: by `drop_caches`, or by freeing the records of
 /// reclaimed pages.
 pub(crate) fn cache_purges() -> Option<u64> {
-    let text = fs::read_to_string("/proc/vmstat").ok()?;
-    let counter = |name| text.split_once(name)?.1.lines().next()?.parse::<u64>().ok();
-    Some(counter("\ndrop_pagecache ")? + counter("\nworkingset_nodereclaim ")?)
+    let counters = procfs::counters("vmstat");
+    Some(counters.number("drop_pagecache")? + counters.number("workingset_nodereclaim")?)
 }

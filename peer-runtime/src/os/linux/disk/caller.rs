@@ -4,7 +4,7 @@
 //! reports the error to the thread.
 
 use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
@@ -14,9 +14,10 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use super::inode::Inode;
+use crate::os::procfs::{self, Fields, Mapping, Proc};
 
 /// A thread whose system call is suspended, represented by its directory in `/proc`.
-pub(super) struct Caller(PathBuf);
+pub(super) struct Caller(Proc);
 
 pub(super) struct OpenFile {
     pub(super) inode: Inode,
@@ -33,7 +34,7 @@ pub(super) struct Creator {
 
 impl Caller {
     pub(super) fn new(tid: u32) -> Self {
-        Self(format!("/proc/{tid}").into())
+        Self(Proc::Id(tid))
     }
 
     /// Runs `inspect`. If permission is denied, runs it again as the user of the suspended thread. This is needed in
@@ -41,7 +42,7 @@ impl Caller {
     pub(super) fn with_access<T>(&self, inspect: impl Fn() -> io::Result<T>) -> io::Result<T> {
         match inspect() {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                let owner = fs::metadata(&self.0)?;
+                let owner = fs::metadata(self.0.path(""))?;
                 let before = set_file_user((owner.uid(), owner.gid()));
                 let inspected = inspect();
                 set_file_user(before);
@@ -54,21 +55,20 @@ impl Caller {
     /// The regular file or directory that `fd` is open on.
     pub(super) fn file(&self, fd: u64) -> io::Result<Option<OpenFile>> {
         let fd = fd as i32;
-        let inode = Inode::resolve(&self.0.join(format!("fd/{fd}")), OFlags::empty())?;
+        let inode = Inode::resolve(&self.0.descriptor(fd), OFlags::empty())?;
         let Some(inode) = inode.filter(|inode| inode.kind.is_file() || inode.kind.is_dir()) else { return Ok(None) };
-        let info = match fs::read_to_string(self.0.join(format!("fdinfo/{fd}"))) {
+        let info = match self.0.descriptor_info(fd) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             info => info?,
         };
-        let (flags, position) =
-            (OFlags::from_bits_retain(field(&info, "flags:", 8)? as u32), field(&info, "pos:", 10)?);
+        let (flags, position) = (OFlags::from_bits_retain(field(&info, "flags", 8)? as u32), field(&info, "pos", 10)?);
         Ok((!flags.contains(OFlags::PATH)).then_some(OpenFile { inode, flags, position }))
     }
 
     /// Reads up to `length` bytes of the caller's memory, and stops at the first unmapped address.
     fn memory(&self, address: u64, length: usize) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; length];
-        let read = File::open(self.0.join("mem"))?.read_at(&mut bytes, address).unwrap_or(0);
+        let read = self.0.memory()?.read_at(&mut bytes, address).unwrap_or(0);
         bytes.truncate(read);
         Ok(bytes)
     }
@@ -86,39 +86,37 @@ impl Caller {
         let bytes = self.memory(address, libc::PATH_MAX as usize)?;
         let Some(end) = bytes.iter().position(|byte| *byte == 0) else { return Ok(None) };
         let path = Path::new(OsStr::from_bytes(&bytes[..end]));
-        let starts = [("/proc/self", "."), ("/proc/thread-self", "."), ("/dev/fd", "fd"), ("/", "root")];
+        let starts = [
+            (Proc::Own.path(""), "."),
+            (Proc::OwnThread.path(""), "."),
+            ("/dev/fd".into(), "fd"),
+            ("/".into(), "root"),
+        ];
         let absolute = starts.iter().find_map(|(prefix, start)| Some((*start, path.strip_prefix(prefix).ok()?)));
         let (start, rest) = match (absolute, directory as i32) {
             (Some((start, rest)), _) => (start.to_owned(), rest),
             (None, libc::AT_FDCWD) => ("cwd".to_owned(), path),
             (None, fd) => (format!("fd/{fd}"), path),
         };
-        Ok(Inode::resolve(&self.0.join(start), OFlags::empty())?.map(|start| (start, rest.to_owned())))
+        Ok(Inode::resolve(&self.0.path(&start), OFlags::empty())?.map(|start| (start, rest.to_owned())))
     }
 
     /// The inode numbers of the shared mappings that overlap `range`.
     pub(super) fn mapped(&self, range: Range<u64>) -> io::Result<Vec<u64>> {
-        let maps = fs::read(self.0.join("maps"))?;
-        let overlapping = |line: &str| {
-            let mut fields = line.split(' ');
-            let (start, end) = fields.next()?.split_once('-')?;
-            let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
-            let is_shared = fields.next()?.ends_with('s');
-            fields.nth(2)?.parse().ok().filter(|_| is_shared && start < range.end && range.start < end)
-        };
-        Ok(String::from_utf8_lossy(&maps).lines().filter_map(overlapping).collect())
+        let overlaps = |it: &Mapping<'_>| it.permissions.ends_with('s') && it.start < range.end && range.start < it.end;
+        Ok(procfs::mappings(&self.0.maps()?).filter(overlaps).filter_map(|it| it.inode()).collect())
     }
 
     pub(super) fn creator(&self) -> io::Result<Creator> {
-        let status = fs::read(self.0.join("status"))?;
-        let number = |name, radix| field(&String::from_utf8_lossy(&status), name, radix).map(|number| number as u32);
-        Ok(Creator { user: number("Uid:", 10)?, group: number("Gid:", 10)?, umask: number("Umask:", 8)? })
+        let status = self.0.status()?;
+        let number = |name, radix| field(&status, name, radix).map(|number| number as u32);
+        Ok(Creator { user: number("Uid", 10)?, group: number("Gid", 10)?, umask: number("Umask", 8)? })
     }
 }
 
-/// The last number on the line that starts with `name`.
-fn field(text: &str, name: &str, radix: u32) -> io::Result<u64> {
-    let digits = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().last());
+/// The last number of a field. Of the user ids and the group ids, that is the one for file access.
+fn field(fields: &Fields, name: &str, radix: u32) -> io::Result<u64> {
+    let digits = fields.get(name).and_then(|value| value.split_whitespace().last());
     u64::from_str_radix(digits.unwrap_or_default(), radix)
         .map_err(|_| io::Error::other(format!("cannot read the field `{name}` from /proc")))
 }

@@ -11,6 +11,7 @@ use super::caller::{Caller, OpenFile};
 use super::creation::Creation;
 use super::inode::{Inode, InodeId};
 use crate::os::linux::seccomp::{Filter, Notification, Rule};
+use crate::os::procfs::Proc;
 
 /// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both flags.
 const SYNC_OPEN: u32 = libc::O_DSYNC as u32;
@@ -133,7 +134,7 @@ fn is_among(rules: &[Rule], notification: &Notification) -> bool {
 /// Returns the file of an `fsync` or `fdatasync`, and its current length. This takes only one system call.
 pub(crate) fn synced_length(Notification { call, tid, args, .. }: &Notification) -> Option<(InodeId, u64)> {
     call.filter(|call| matches!(*call, libc::SYS_fsync | libc::SYS_fdatasync))?;
-    let file = std::fs::metadata(format!("/proc/{tid}/fd/{}", args[0] as i32)).ok()?;
+    let file = std::fs::metadata(Proc::Id(*tid).descriptor(args[0] as i32)).ok()?;
     Some((InodeId::of(&file), file.len()))
 }
 

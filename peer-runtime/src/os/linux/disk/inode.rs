@@ -17,6 +17,7 @@ use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
+use crate::os::procfs::Proc;
 use crate::os::unix::open_files;
 
 /// The lowest descriptor number for inode handles. Lower numbers are left to the test, because `select` works only with
@@ -200,7 +201,7 @@ impl Inode {
 }
 
 pub(super) fn link_of(fd: &impl AsRawFd) -> PathBuf {
-    format!("/proc/self/fd/{}", fd.as_raw_fd()).into()
+    Proc::Own.descriptor(fd.as_raw_fd())
 }
 
 /// Moves a descriptor to a high number. Raises the soft limit on open files if necessary.

@@ -4,10 +4,12 @@
 //! where that system call is not available.
 
 use std::ffi::c_long;
+use std::io;
 use std::os::fd::RawFd;
-use std::{fs, io};
 
 use rustix::io::Errno;
+
+use crate::os::procfs::Proc;
 
 const KCMP_FILE: c_long = 0;
 const KCMP_EPOLL_TFD: c_long = 7;
@@ -25,9 +27,9 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn of(tid: u32) -> io::Result<Self> {
-        let status = read(tid, "status")?;
-        let pid = field(&status, "Tgid:", 10)?.unsigned_abs();
-        Ok(Self { tid, pid, is_own: pid == std::process::id(), size: field(&status, "FDSize:", 10)? })
+        let status = Proc::Id(tid).status()?;
+        let (pid, size) = status.number("Tgid").zip(status.number("FDSize")).ok_or(Errno::SRCH)?;
+        Ok(Self { tid, pid: pid as u32, is_own: pid == std::process::id().into(), size: size as RawFd })
     }
 
     /// Whether `fd` refers to the socket with this inode number.
@@ -40,12 +42,12 @@ impl Table {
                     && (stat.st_mode & libc::S_IFMT, stat.st_ino) == (libc::S_IFSOCK, inode)
             };
         }
-        let target = fs::read_link(format!("/proc/{}/fd/{fd}", self.tid));
-        target.is_ok_and(|it| *it.as_os_str() == *format!("socket:[{inode}]"))
+        Proc::Id(self.tid).socket(fd) == Some(inode)
     }
 
     pub(super) fn is_closed_on_exec(&self, fd: RawFd) -> io::Result<bool> {
-        Ok(field(&read(self.tid, &format!("fdinfo/{fd}"))?, "flags:", 8)? & libc::O_CLOEXEC != 0)
+        let flags = Proc::Id(self.tid).descriptor_info(fd)?.number_in(8, "flags").ok_or(Errno::SRCH)?;
+        Ok(flags & libc::O_CLOEXEC as u64 != 0)
     }
 
     pub(super) fn may_be_same(&self, fd: RawFd, other: RawFd) -> bool {
@@ -77,14 +79,4 @@ impl Table {
             }
         }
     }
-}
-
-/// Reads a file of a thread. The name of the thread, which `status` contains, need not be UTF-8.
-fn read(tid: u32, file: &str) -> io::Result<String> {
-    Ok(String::from_utf8_lossy(&fs::read(format!("/proc/{tid}/{file}"))?).into_owned())
-}
-
-fn field(text: &str, name: &str, radix: u32) -> io::Result<i32> {
-    let number = |line: &str| i32::from_str_radix(line.strip_prefix(name)?.trim(), radix).ok();
-    text.lines().find_map(number).ok_or_else(|| Errno::SRCH.into())
 }

@@ -4,7 +4,6 @@
 //! new socket must be registered under the old number, or its owner could not change the registration later.
 
 use std::ffi::c_int;
-use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::os::fd::{AsRawFd, RawFd};
 use std::thread;
@@ -13,6 +12,7 @@ use rustix::io::{dup2, fcntl_dupfd_cloexec};
 use socket2::Socket;
 
 use super::passing::copy_descriptor;
+use crate::os::procfs::Proc;
 use crate::os::unix::open_files;
 
 #[derive(Clone, Copy)]
@@ -26,7 +26,7 @@ impl Registration {
     /// Finds the registration of the socket `fd`, whose inode number is `inode`, in an epoll instance of a thread.
     pub(super) fn find(epoll: RawFd, tid: u32, fd: RawFd, inode: u64) -> Option<Self> {
         let (start, inode) = (format!("tfd: {fd:8} "), format!("ino:{inode:x}"));
-        let lines = BufReader::new(File::open(format!("/proc/{tid}/fdinfo/{epoll}")).ok()?).lines();
+        let lines = BufReader::new(Proc::Id(tid).open(&format!("fdinfo/{epoll}")).ok()?).lines();
         lines.map_while(Result::ok).find_map(|line| {
             match line.strip_prefix(&start)?.split_whitespace().collect::<Vec<_>>()[..] {
                 ["events:", events, "data:", data, _, file, ..] if file == inode => {

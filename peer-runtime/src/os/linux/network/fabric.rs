@@ -6,16 +6,17 @@ use std::ffi::c_int;
 use std::fs::{self, File};
 use std::io;
 use std::mem::MaybeUninit;
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
 use rustix::event::{Timespec, epoll};
 use socket2::{Domain, Socket, Type};
 
+use super::mounts;
 use super::move_socket::{option, set_option};
 use super::netlink::Netlink;
 use super::refusal::{of_id_map, of_namespaces};
-use super::{mounts, tcp_table};
+use crate::os::procfs::{Proc, TcpRow, TcpState, set_sysctl};
 use crate::os::unix::open_files;
 
 const LOOPBACK: u32 = 1;
@@ -92,14 +93,16 @@ impl Fabric {
         enter(&self.mounts)?;
         let mounts = new_mounts()?;
         mounts::show_interfaces()?;
-        Ok(Host { network, name: File::open("/proc/self/ns/uts")?, mounts, netlink, cable })
+        Ok(Host { network, name: Proc::Own.open("ns/uts")?, mounts, netlink, cable })
     }
 
     /// Returns the paths of the namespaces that a process must enter to join a host, in the order of entering.
     pub(crate) fn namespaces(&self, host: u8) -> Vec<String> {
         let Host { mounts, network, name, .. } = &self.hosts[&host];
         let [mounts, network, name] = [mounts, network, name].map(|file| format!("fd/{}", file.as_raw_fd()));
-        ["ns/user", &mounts, &network, &name].map(|path| format!("/proc/{}/{path}", std::process::id())).into()
+        ["ns/user", &mounts, &network, &name]
+            .map(|path| Proc::Id(std::process::id()).path(path).display().to_string())
+            .into()
     }
 
     /// Returns the non-blocking socket that carries the IPv4 frames of a host. Each frame is preceded by a
@@ -143,7 +146,14 @@ impl Fabric {
 
     /// The local and the remote address of each TCP connection of a host.
     pub(crate) fn connections(&self, host: u8) -> io::Result<Vec<(SocketAddrV4, SocketAddrV4)>> {
-        enter(&self.hosts[&host].network).map(|()| tcp_table::connections())
+        enter(&self.hosts[&host].network)?;
+        let ipv4 = |address: SocketAddr| match address.ip().to_canonical() {
+            IpAddr::V4(ip) => Some(SocketAddrV4::new(ip, address.port())),
+            IpAddr::V6(_) => None,
+        };
+        let is_connected = |row: &&TcpRow| !matches!(row.state, TcpState::Listening | TcpState::Unconnected);
+        let table = Proc::OwnThread.tcp_table();
+        Ok(table.iter().filter(is_connected).filter_map(|row| ipv4(row.local).zip(ipv4(row.remote))).collect())
     }
 }
 
@@ -153,26 +163,26 @@ fn become_owner() -> io::Result<()> {
     let refused = of_id_map();
     unshare(libc::CLONE_NEWUSER).map_err(of_namespaces("create a user namespace"))?;
     let files = [("setgroups", "deny"), ("uid_map", &user), ("gid_map", &group)];
-    files.iter().try_for_each(|(name, text)| fs::write(format!("/proc/self/{name}"), text)).map_err(refused)
+    files.iter().try_for_each(|(name, text)| fs::write(Proc::Own.path(name), text)).map_err(refused)
 }
 
 fn new_mounts() -> io::Result<File> {
     unshare(libc::CLONE_NEWNS)?;
-    File::open("/proc/self/ns/mnt")
+    Proc::Own.open("ns/mnt")
 }
 
 fn new_network() -> io::Result<(File, Netlink)> {
     unshare(libc::CLONE_NEWNET)?;
     // These writes fail in a container whose `/proc/sys` is read-only. It is harmless if IPv6 stays enabled, because
     // the cables ignore IPv6 frames.
-    let _ = fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
-    let _ = fs::write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
+    let _ = set_sysctl("net/ipv6/conf/default/disable_ipv6", "1");
+    let _ = set_sysctl("net/ipv4/ip_unprivileged_port_start", "0");
     // Turn off the rate limit for replies to invalid TCP segments. To reset a connection, the switch injects one and
     // needs the reply. The limit could suppress that reply right after a keepalive probe.
-    let _ = fs::write("/proc/sys/net/ipv4/tcp_invalid_ratelimit", "0");
+    let _ = set_sysctl("net/ipv4/tcp_invalid_ratelimit", "0");
     // Reuse the ports of closed connections, which the kernel does by default only on loopback.
-    let _ = fs::write("/proc/sys/net/ipv4/tcp_tw_reuse", "1");
-    Ok((File::open("/proc/self/ns/net")?, Netlink::open()?))
+    let _ = set_sysctl("net/ipv4/tcp_tw_reuse", "1");
+    Ok((Proc::Own.open("ns/net")?, Netlink::open()?))
 }
 
 /// Binds a packet socket to the switch's end of a cable.

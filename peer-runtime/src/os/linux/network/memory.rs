@@ -7,6 +7,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 
 use super::descriptors::Table;
+use crate::os::procfs::Proc;
 
 /// Holds the memory files of the processes that are no longer dumpable, keyed by pid.
 #[derive(Default)]
@@ -17,7 +18,7 @@ impl Memories {
     /// stay readable, so that it can still use those outside the test networks.
     pub(super) fn keep(&mut self, tid: u32) {
         self.0.retain(|_, memory| read_file(memory, 0, &mut [0]).is_some());
-        if let (Ok(table), Ok(memory)) = (Table::of(tid), open(tid)) {
+        if let (Ok(table), Ok(memory)) = (Table::of(tid), Proc::Id(tid).memory()) {
             self.0.insert(table.pid, memory);
         }
     }
@@ -31,16 +32,12 @@ impl Memories {
         if read >= 0 || io::Error::last_os_error().raw_os_error() == Some(libc::EFAULT) {
             return Some(usize::try_from(read) == Ok(bytes.len()));
         }
-        match open(tid) {
+        match Proc::Id(tid).memory() {
             // A sandbox forbids only the system call.
             Ok(memory) => read_file(&memory, at, bytes),
             Err(_) => read_file(self.0.get(&Table::of(tid).ok()?.pid)?, at, bytes),
         }
     }
-}
-
-fn open(tid: u32) -> io::Result<File> {
-    File::open(format!("/proc/{tid}/mem"))
 }
 
 /// Returns `None` if the process has exited or executed another program since the file was opened.

@@ -1,10 +1,12 @@
 //! Error messages that tell the user what to do when the kernel refuses to create a test network.
 
+use std::io;
 use std::path::Path;
-use std::{fs, io};
 
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, capabilities};
+
+use crate::os::procfs::{Proc, sysctl};
 
 const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
 const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined` \
@@ -17,8 +19,7 @@ const NO_FILTER: &str = "set PEER_NET_FILTER=off to run without the filter";
 /// error has the kind `Unsupported` and suggests a fix.
 pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Error {
     move |error| {
-        let is =
-            |name, value| fs::read_to_string(format!("/proc/sys/kernel/{name}")).is_ok_and(|it| it.trim() == value);
+        let is = |name, value| sysctl(&format!("kernel/{name}")).is_ok_and(|it| it == value);
         let is_container = ["/.dockerenv", "/run/.containerenv"].iter().any(|mark| Path::new(mark).exists());
         let fix = match Errno::from_io_error(&error) {
             Some(Errno::PERM | Errno::ACCESS | Errno::NOSYS) => {
@@ -37,7 +38,7 @@ pub(super) fn of_namespaces(step: &'static str) -> impl Fn(io::Error) -> io::Err
                  user.max_mnt_namespaces=15000`"
             }
             Some(Errno::OPNOTSUPP | Errno::AFNOSUPPORT) => "run `sudo modprobe -a veth af_packet`",
-            Some(Errno::INVAL) if fs::read_dir("/proc/self/task").is_ok_and(|threads| threads.count() > 1) => {
+            Some(Errno::INVAL) if Proc::Own.threads().count() > 1 => {
                 "disable anything that starts a thread before `main`, such as jemalloc's `background_thread`"
             }
             _ => return io::Error::other(format!("cannot {step}: {error}")),

@@ -1,8 +1,6 @@
-//! The TCP sockets of a network namespace, from `/proc/net/tcp`. The kernel takes milliseconds to list them.
+//! The TCP sockets of a network namespace, from `net/tcp` and `net/tcp6`.
 
-use std::fs;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TcpState {
@@ -10,7 +8,10 @@ pub enum TcpState {
     /// The other end is closed.
     HungUp,
     Listening,
-    Other,
+    /// The socket has no connection: it is still connecting, or it is closed.
+    Unconnected,
+    /// The connection is being accepted, or this end has begun to close it.
+    Changing,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,31 +26,21 @@ pub struct TcpRow {
     pub inode: u64,
 }
 
-/// Reads the TCP table as seen by the process whose `/proc` directory is `process`. Returns no rows if it cannot be
-/// read.
-pub fn read(process: &Path) -> Vec<TcpRow> {
-    [true, false].map(|is_ipv4| of_family(process, is_ipv4)).concat()
-}
-
-/// Like [`read`], but only for IPv4 sockets or only for IPv6 sockets.
-pub fn of_family(process: &Path, is_ipv4: bool) -> Vec<TcpRow> {
-    let table = fs::read_to_string(process.join(if is_ipv4 { "net/tcp" } else { "net/tcp6" }));
-    table.unwrap_or_default().lines().filter_map(row).collect()
-}
-
 /// Parses a row such as `0: 0100007F:1B58 0100007F:D2F0 01 00000000:00000004 00:00000000 00000000 0 0 4711 ..`.
-fn row(line: &str) -> Option<TcpRow> {
+pub(super) fn row(line: &str) -> Option<TcpRow> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
     let state = match fields.next()? {
         "01" => TcpState::Established,
         "08" => TcpState::HungUp,
         "0A" => TcpState::Listening,
-        _ => TcpState::Other,
+        // SYN_SENT, TIME_WAIT and CLOSE.
+        "02" | "06" | "07" => TcpState::Unconnected,
+        _ => TcpState::Changing,
     };
     let queued = u64::from_str_radix(fields.next()?.split_once(':')?.1, 16).ok()?;
     // Skip closed connections early, since a busy machine has thousands of them.
-    let inode = fields.nth(4)?.parse().ok().filter(|inode| *inode != 0 || state != TcpState::Other)?;
+    let inode = fields.nth(4)?.parse().ok().filter(|inode| *inode != 0 || state != TcpState::Unconnected)?;
     Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
 }
 

@@ -1,0 +1,206 @@
+//! The only module that names paths in `/proc`. proc(5) describes the files.
+//!
+//! It also parses the formats that have several users. Invalid UTF-8, which the name of a thread or of a mapped file may
+//! contain, is replaced. Everything here allocates, so a signal handler, or a child before `exec`, must not call it.
+
+mod fields;
+mod maps;
+mod stat;
+mod tcp;
+
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::fd::RawFd;
+use std::path::{Path, PathBuf};
+
+pub use fields::Fields;
+pub use maps::{Mapping, mappings};
+pub use stat::Stat;
+pub use tcp::{TcpRow, TcpState};
+
+/// The path of the running executable.
+pub const OWN_EXECUTABLE: &str = "/proc/self/exe";
+
+/// The directory of a process or of a thread.
+#[derive(Clone, Copy, Debug)]
+pub enum Proc {
+    Own,
+    /// The calling thread.
+    OwnThread,
+    /// A process or a thread. Its paths mean the same in other processes.
+    Id(u32),
+    /// A thread of this process.
+    OwnTask(u32),
+    /// A process, and one of its threads.
+    Task(u32, u32),
+}
+
+impl Proc {
+    /// Selects a process that may be this one. In a pid namespace, `/proc` may know this process by another number.
+    pub fn of(pid: u32) -> Self {
+        if pid == std::process::id() { Self::Own } else { Self::Id(pid) }
+    }
+
+    /// Selects a thread of the same process.
+    pub fn thread(self, tid: u32) -> Self {
+        match self {
+            Self::Own | Self::OwnThread | Self::OwnTask(_) => Self::OwnTask(tid),
+            Self::Id(pid) | Self::Task(pid, _) => Self::Task(pid, tid),
+        }
+    }
+
+    pub fn path(self, name: &str) -> PathBuf {
+        PathBuf::from(match self {
+            Self::Own => format!("/proc/self/{name}"),
+            Self::OwnThread => format!("/proc/thread-self/{name}"),
+            Self::Id(id) => format!("/proc/{id}/{name}"),
+            Self::OwnTask(tid) => format!("/proc/self/task/{tid}/{name}"),
+            Self::Task(pid, tid) => format!("/proc/{pid}/task/{tid}/{name}"),
+        })
+    }
+
+    pub fn open(self, name: &str) -> io::Result<File> {
+        File::open(self.path(name))
+    }
+
+    pub fn text(self, name: &str) -> io::Result<String> {
+        text(&self.path(name))
+    }
+
+    /// Reads a file of NUL-terminated strings: `cmdline` or `environ`.
+    pub fn strings(self, name: &str) -> io::Result<Vec<Vec<u8>>> {
+        let bytes = bytes(&self.path(name))?;
+        Ok(bytes.split_inclusive(|byte| *byte == 0).map(|it| it.strip_suffix(b"\0").unwrap_or(it).to_vec()).collect())
+    }
+
+    pub fn stat(self) -> io::Result<Stat> {
+        self.text("stat").map(Stat::new)
+    }
+
+    pub fn status(self) -> io::Result<Fields> {
+        self.text("status").map(Fields)
+    }
+
+    /// Reads the resource limits. The first number of each is the soft limit.
+    pub fn limits(self) -> io::Result<Fields> {
+        self.text("limits").map(Fields)
+    }
+
+    /// Reads the text that [`mappings`] parses.
+    pub fn maps(self) -> io::Result<String> {
+        self.text("maps")
+    }
+
+    /// Opens the memory as a file, in which offsets are addresses.
+    pub fn memory(self) -> io::Result<File> {
+        self.open("mem")
+    }
+
+    pub fn executable(self) -> io::Result<File> {
+        self.open("exe")
+    }
+
+    /// Returns the path of the executable, in the form in which it appears in the mappings.
+    pub fn executable_name(self) -> io::Result<String> {
+        Ok(fs::read_link(self.path("exe"))?.to_string_lossy().into_owned())
+    }
+
+    pub fn network_namespace(self) -> io::Result<PathBuf> {
+        fs::read_link(self.path("ns/net"))
+    }
+
+    /// Lists the TCP sockets of the network namespace. The kernel takes milliseconds for each address family.
+    pub fn tcp_table(self) -> Vec<TcpRow> {
+        [true, false].map(|is_ipv4| self.tcp_table_of_family(is_ipv4)).concat()
+    }
+
+    pub fn tcp_table_of_family(self, is_ipv4: bool) -> Vec<TcpRow> {
+        // A kernel without IPv6 lacks the second table.
+        let table = self.text(if is_ipv4 { "net/tcp" } else { "net/tcp6" });
+        table.unwrap_or_default().lines().filter_map(tcp::row).collect()
+    }
+
+    /// Lists the thread ids. A process that is gone has none.
+    pub fn threads(self) -> impl Iterator<Item = u32> {
+        numbers_in(&self.path("task")).into_iter()
+    }
+
+    /// Lists the children that this one thread has started or adopted. Some kernels do not list children.
+    pub fn children(self) -> io::Result<Vec<u32>> {
+        Ok(self.text("children")?.split_ascii_whitespace().filter_map(|pid| pid.parse().ok()).collect())
+    }
+
+    /// Lists the open descriptors. A process that is gone or belongs to another user has none.
+    pub fn descriptors(self) -> impl Iterator<Item = RawFd> {
+        numbers_in(&self.path("fd")).into_iter().map(u32::cast_signed)
+    }
+
+    /// Returns the link to the file of a descriptor. It can be opened even after the file is deleted.
+    pub fn descriptor(self, fd: RawFd) -> PathBuf {
+        self.path(&format!("fd/{fd}"))
+    }
+
+    pub fn descriptor_info(self, fd: RawFd) -> io::Result<Fields> {
+        self.text(&format!("fdinfo/{fd}")).map(Fields)
+    }
+
+    /// Returns the inode number of the socket that `fd` refers to.
+    pub fn socket(self, fd: RawFd) -> Option<u64> {
+        fs::read_link(self.descriptor(fd)).ok()?.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
+    }
+
+    /// Lists the sockets as pairs of descriptor and inode number. Duplicated descriptors share an inode.
+    pub fn sockets(self) -> Vec<(RawFd, u64)> {
+        self.descriptors().filter_map(|fd| Some((fd, self.socket(fd)?))).collect()
+    }
+}
+
+pub fn pids() -> Vec<u32> {
+    numbers_in(Path::new("/proc"))
+}
+
+/// Reads counters of the whole machine: `stat`, `vmstat` or `meminfo`. A file that cannot be read has no fields.
+pub fn counters(name: &str) -> Fields {
+    Fields(text(format!("/proc/{name}").as_ref()).unwrap_or_default())
+}
+
+/// Reads a kernel parameter, such as `kernel/core_pattern`.
+pub fn sysctl(name: &str) -> io::Result<String> {
+    Ok(text(format!("/proc/sys/{name}").as_ref())?.trim_end().to_owned())
+}
+
+pub fn set_sysctl(name: &str, value: &str) -> io::Result<()> {
+    fs::write(format!("/proc/sys/{name}"), value)
+}
+
+fn bytes(path: &Path) -> io::Result<Vec<u8>> {
+    // The files report no size, so `fs::read` would need several small reads. `take` saves the request for the size.
+    let mut bytes = Vec::with_capacity(4 << 10);
+    File::open(path)?.take(u64::MAX).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+fn text(path: &Path) -> io::Result<String> {
+    Ok(String::from_utf8(bytes(path)?).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned()))
+}
+
+fn numbers_in(directory: &Path) -> Vec<u32> {
+    let Ok(entries) = fs::read_dir(directory) else { return Vec::new() };
+    entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok()).collect()
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_name_of_a_thread_breaks_a_parser() {
+        let read = || {
+            rustix::thread::set_name(c"\xff) Z\nState: Z").unwrap();
+            let (stat, status) = (Proc::OwnThread.stat().unwrap(), Proc::OwnThread.status().unwrap());
+            assert_eq!([stat.state(), status.state()], [Some(b'R'); 2]);
+            assert_eq!(stat.number(Stat::PARENT), Some(std::os::unix::process::parent_id().into()));
+        };
+        std::thread::spawn(read).join().unwrap();
+    }
+}

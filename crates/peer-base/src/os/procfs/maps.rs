@@ -1,0 +1,56 @@
+//! The `maps` file, which lists the memory mappings of a process.
+
+/// A line such as `55d0-55d8 r-xp 00001000 fe:01 4711   /usr/bin/kv`.
+#[derive(Clone, Copy, Debug)]
+pub struct Mapping<'a> {
+    pub start: u64,
+    pub end: u64,
+    /// Four letters, such as `r-xp`. The last is `s` for a shared mapping, and `p` for a private one.
+    pub permissions: &'a str,
+    /// The other columns. They are parsed on demand, since most searches skip most lines.
+    rest: &'a str,
+}
+
+impl<'a> Mapping<'a> {
+    /// Returns the position of the mapping in its file.
+    pub fn offset(&self) -> Option<u64> {
+        u64::from_str_radix(self.rest.split(' ').next()?, 16).ok()
+    }
+
+    pub fn inode(&self) -> Option<u64> {
+        self.rest.split(' ').nth(2)?.parse().ok()
+    }
+
+    /// Returns the path of the mapped file, if there is one.
+    pub fn path(&self) -> Option<&'a str> {
+        Some(&self.rest[self.rest.find('/')?..])
+    }
+}
+
+/// Parses the text of a `maps` file, which may come from another machine.
+pub fn mappings(text: &str) -> impl Iterator<Item = Mapping<'_>> {
+    text.lines().filter_map(mapping)
+}
+
+fn mapping(line: &str) -> Option<Mapping<'_>> {
+    let (start, rest) = line.split_once('-')?;
+    let (end, rest) = rest.split_once(' ')?;
+    let (start, end) = (u64::from_str_radix(start, 16).ok()?, u64::from_str_radix(end, 16).ok()?);
+    Some(Mapping { start, end, permissions: rest.get(..4)?, rest: rest.get(5..).unwrap_or_default() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_may_contain_spaces() {
+        let found = mapping("55d0-55d8 r-xp 00001000 fe:01 4711   /opt/my kv (deleted)").unwrap();
+        assert_eq!((found.start, found.end, found.permissions), (0x55d0, 0x55d8, "r-xp"));
+        assert_eq!(
+            (found.offset(), found.inode(), found.path()),
+            (Some(4096), Some(4711), Some("/opt/my kv (deleted)"))
+        );
+        assert_eq!(mapping("10-20 rw-p 00000000 00:00 0   [heap]").unwrap().path(), None);
+    }
+}

@@ -1,0 +1,36 @@
+//! The `stat` file of a process or of a thread.
+
+/// The fields after the name. The constants are their numbers in proc(5).
+#[derive(Debug)]
+pub struct Stat(String);
+
+impl Stat {
+    const STATE: usize = 3;
+    pub const PARENT: usize = 4;
+    pub const GROUP: usize = 5;
+    pub const SESSION: usize = 6;
+    pub const FLAGS: usize = 9;
+    pub const MAJOR_FAULTS: usize = 12;
+    pub const USER_TIME: usize = 14;
+    pub const SYSTEM_TIME: usize = 15;
+    pub const THREADS: usize = 20;
+    pub const START_TIME: usize = 22;
+    pub const MEMORY_SIZE: usize = 23;
+    pub const CODE_ADDRESS: usize = 26;
+    pub const STACK_ADDRESS: usize = 28;
+    pub const PENDING_SIGNALS: usize = 31;
+
+    pub(super) fn new(text: String) -> Self {
+        // Search for the last `)`, since the parenthesized name may contain any character.
+        Self(text.rsplit_once(") ").unwrap_or_default().1.to_owned())
+    }
+
+    /// Returns the state letter, as `ps` shows it.
+    pub fn state(&self) -> Option<u8> {
+        self.0.bytes().next()
+    }
+
+    pub fn number(&self, field: usize) -> Option<u64> {
+        self.0.split(' ').nth(field - Self::STATE)?.parse().ok()
+    }
+}
