@@ -34,8 +34,16 @@ async fn main() -> peer::Result {
     Ok(())
 }
 
-async fn sqlite(disk: bool) -> peer::Result<Peer> {
-    Ok(ct_peer!({ program: "sqlite3", args: ["-bail", "db"], input: Input::Fed, own_dir: true, disk: disk }).await?)
+fn whole() -> StartOptions {
+    StartOptions::new().disk(true)
+}
+
+fn incremental() -> StartOptions {
+    StartOptions::new().incremental_syncs(true)
+}
+
+async fn sqlite(options: StartOptions) -> peer::Result<Peer> {
+    Ok(ct_peer!(options.program("sqlite3").args(["-bail", "db"]).input(Input::Fed).own_dir(true)).await?)
 }
 
 /// Runs statements that print nothing, and waits for their end.
@@ -48,18 +56,23 @@ async fn execute(shell: &Peer, sql: &str) -> peer::Result {
 async fn commits(table: &mut Table) -> peer::Result {
     for megabytes in [1, 100, 1000] {
         let (rows, mut real) = (megabytes * 244, None);
-        for (name, disk) in [("real", false), ("simulated", true)] {
-            let shell = sqlite(disk).await?;
+        // A sync that reads the whole file is slow, so it gets fewer commits.
+        for (name, options, commits) in [
+            ("real", StartOptions::new(), COMMITS),
+            ("simulated", whole(), (COMMITS / megabytes).max(10)),
+            ("incremental", incremental(), COMMITS),
+        ] {
+            let shell = sqlite(options).await?;
             execute(
                 &shell,
                 &format!("{TABLE} INSERT INTO log SELECT value, randomblob(4000) FROM generate_series(1, {rows});"),
             )
             .await?;
             let update = |n| format!("UPDATE log SET padding = randomblob(4000) WHERE n = {};\n", n * 7919 % rows + 1);
-            let (updates, began) = (String::from_iter((0..COMMITS).map(update)), Instant::now());
+            let (updates, began) = (String::from_iter((0..commits).map(update)), Instant::now());
             execute(&shell, &updates).await?;
-            let each = began.elapsed().as_secs_f64() * 1e3 / f64::from(COMMITS);
-            real = Some(table.figure(format!("commit, {megabytes} MB, {name}"), each, "ms", real));
+            let each = began.elapsed().as_secs_f64() * 1e3 / f64::from(commits);
+            real = real.or(Some(table.figure(format!("commit, {megabytes} MB, {name}"), each, "ms", real)));
             shell.kill().await?;
             fs::remove_file(shell.priv_dir()?.join("db"))?;
         }
@@ -86,7 +99,7 @@ fn create_and_link(files: u32) -> peer::Result<[f64; 2]> {
 async fn names(table: &mut Table) -> peer::Result {
     let mut smaller = [None; 2];
     for files in [1000, 10_000] {
-        let node = ct_peer!({ disk: true }).await?;
+        let node = ct_peer!(incremental()).await?;
         let [created, linked] = node.call(create_and_link, (files,)).timeout(UNLIMITED).await?;
         smaller[0] = Some(table.figure(format!("create and sync {files} files"), created, "ms", smaller[0]));
         smaller[1] = Some(table.figure(format!("one sync of {files} hard links"), linked, "ms", smaller[1]));
@@ -108,7 +121,7 @@ fn fill_holes(commits: u64) -> peer::Result {
 async fn holes(table: &mut Table) -> peer::Result {
     let mut fewer = None;
     for commits in [1000, 10_000] {
-        let (node, began) = (ct_peer!({ disk: true }).await?, Instant::now());
+        let (node, began) = (ct_peer!(incremental()).await?, Instant::now());
         node.call(fill_holes, (commits,)).timeout(UNLIMITED).await?;
         let took = began.elapsed().as_secs_f64() * 1e3;
         fewer = Some(table.figure(format!("{commits} commits into holes"), took, "ms", fewer));
@@ -118,7 +131,7 @@ async fn holes(table: &mut Table) -> peer::Result {
 }
 
 async fn states(table: &mut Table) -> peer::Result {
-    let (shell, began) = (sqlite(true).await?, Instant::now());
+    let (shell, began) = (sqlite(whole()).await?, Instant::now());
     let workload = async |acks: Acks<u32>| {
         for n in 0..20 {
             execute(

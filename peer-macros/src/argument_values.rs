@@ -123,7 +123,9 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
-        "disks" | "exclusive" | "network" | "fillable" | "own_dirs" | "sequence" | "strict" => quote!(true),
+        "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs" | "own_dirs" | "sequence" | "strict" => {
+            quote!(true)
+        }
         "everywhere" | "parallel" | "crate" => return None,
         _ => return repeat(&name, argument, errors),
     };

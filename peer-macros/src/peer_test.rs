@@ -14,7 +14,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, path};
 
-const KNOWN: [&str; 21] = [
+const KNOWN: [&str; 22] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -34,6 +34,7 @@ const KNOWN: [&str; 21] = [
     "network",
     "disks",
     "fillable",
+    "incremental_syncs",
     "ports = [\"client\", \"raft\"]",
     path::CRATE,
 ];
@@ -84,7 +85,7 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         _ => {}
     }
-    for option in ["program", "ready", "ports", "files", "input", "disks", "fillable"]
+    for option in ["program", "ready", "ports", "files", "input", "disks", "fillable", "incremental_syncs"]
         .iter()
         .filter_map(|name| arguments.get(name))
     {

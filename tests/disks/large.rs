@@ -1,4 +1,4 @@
-//! A sync reads only a part of a large file or directory, and still misses no change.
+//! Syncs of large files and directories, which read all of them by default, and only a part with `incremental_syncs`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -6,11 +6,13 @@ use std::os::unix::fs::FileExt;
 use peer::prelude::*;
 use support::DEADLINE;
 
-use crate::shell::{after, run};
+use crate::shell::{options, run};
 
-/// A shell with a file of 4 MiB that was synced often enough for the disk to stop reading all of it.
-async fn with_large_file() -> Peer {
-    after("head -c 4M /dev/urandom >a; sync a a a a a a a a").await
+/// A shell with a file of 4 MiB that was synced often enough for incremental syncs to stop reading all of it.
+async fn with_large_file(is_incremental: bool) -> Peer {
+    let shell = ct_peer!(options().incremental_syncs(is_incremental)).await.unwrap();
+    run(&shell, "head -c 4M /dev/urandom >a; sync a a a a a a a a").await;
+    shell
 }
 
 /// Syncs the file, overwrites a part of it, and checks that a power loss leaves exactly the synced bytes.
@@ -45,17 +47,19 @@ async fn every_kind_of_change_to_a_large_file_is_saved() -> peer::Result {
         "fallocate --zero-range -o 5000 -l 50000 a || true",
         "fallocate --collapse-range -o 3600K -l 8K a || true",
     ] {
-        let shell = with_large_file().await;
-        run(&shell, script).await;
-        assert_saved(&shell, script).await?;
+        for is_incremental in [false, true] {
+            let shell = with_large_file(is_incremental).await;
+            run(&shell, script).await;
+            assert_saved(&shell, &format!("{script}, incremental: {is_incremental}")).await?;
+        }
     }
     Ok(())
 }
 
 #[peer_test]
-async fn a_change_is_saved_after_another_process_has_flushed_or_evicted_it() -> peer::Result {
+async fn an_incremental_sync_saves_a_change_after_another_process_has_flushed_or_evicted_the_file() -> peer::Result {
     for evicts in [false, true] {
-        let shell = with_large_file().await;
+        let shell = with_large_file(true).await;
         run(&shell, WRITE).await;
         let file = File::open(shell.priv_dir()?.join("a"))?;
         file.sync_all()?;
@@ -63,6 +67,30 @@ async fn a_change_is_saved_after_another_process_has_flushed_or_evicted_it() -> 
             rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?;
         }
         assert_saved(&shell, &format!("evicts: {evicts}")).await?;
+    }
+    Ok(())
+}
+
+#[peer_test]
+async fn by_default_a_change_is_saved_after_another_process_has_evicted_only_its_pages() -> peer::Result {
+    let shell = with_large_file(false).await;
+    run(&shell, WRITE).await;
+    let file = File::open(shell.priv_dir()?.join("a"))?;
+    file.sync_all()?;
+    // The kernel evicts only whole groups of pages, so the range is wider than the write.
+    rustix::fs::fadvise(&file, 0, std::num::NonZero::new(1 << 19), rustix::fs::Advice::DontNeed)?;
+    assert_saved(&shell, "after a partial eviction").await
+}
+
+#[peer_test]
+async fn a_sync_of_a_large_directory_saves_its_changed_names() -> peer::Result {
+    for is_incremental in [false, true] {
+        let shell = ct_peer!(options().incremental_syncs(is_incremental)).await?;
+        run(&shell, "touch $(seq 1000); sync . . . . . . . .; mv 1 renamed; rm 2; touch new; sync .; rm 3").await;
+        shell.power_off().await?;
+        let directory = shell.priv_dir()?;
+        let exist = ["1", "renamed", "2", "new", "3"].map(|name| directory.join(name).exists());
+        assert_eq!(exist, [false, true, false, true, true], "incremental: {is_incremental}");
     }
     Ok(())
 }
@@ -85,11 +113,13 @@ fn write_beside_syncs() -> peer::Result {
     })
 }
 
-#[peer_test(nodes = 1, disks)]
-async fn writes_during_the_syncs_of_a_large_file_are_saved_by_the_next_one(nodes: Nodes) -> peer::Result {
-    nodes[0].call(write_beside_syncs, ()).timeout(peer::UNLIMITED).await?;
-    let loss = nodes[0].power_off().await?;
-    assert!(loss.files().is_empty(), "{loss}");
+#[peer_test(nodes = 1, incremental_syncs)]
+async fn writes_during_the_syncs_of_a_large_file_are_saved_by_the_next_one(incremental: Nodes) -> peer::Result {
+    for node in [&incremental[0], &ct_peer!({ disk: true }).await?] {
+        node.call(write_beside_syncs, ()).timeout(peer::UNLIMITED).await?;
+        let loss = node.power_off().await?;
+        assert!(loss.files().is_empty(), "{loss}");
+    }
     Ok(())
 }
 

@@ -65,9 +65,9 @@ fn make_the_disk_index() -> peer::Result {
     Ok(fs::remove_dir_all("many").and(sync("."))?)
 }
 
-/// With every other seed, the disk uses its index.
+/// With every other seed, the disk uses its index. With every fourth, it also takes the changed names from it.
 async fn start(seed: u64) -> peer::Result<Peer> {
-    let node = ct_peer!({ disk: true }).await?;
+    let node = ct_peer!({ disk: true, incremental_syncs: seed % 4 == 1 }).await?;
     if seed % 2 == 1 {
         node.call(make_the_disk_index, ()).timeout(support::DEADLINE).await?;
     }

@@ -88,6 +88,7 @@ pub struct StartOptions {
     pub(crate) own_dir: bool,
     pub(crate) disk: bool,
     pub(crate) fillable: bool,
+    pub(crate) incremental_syncs: bool,
     pub(crate) files: Vec<PathBuf>,
     pub(crate) wait_boot: WaitBoot,
     pub(crate) shutdown: Shutdown,
@@ -384,6 +385,18 @@ impl StartOptions {
         self
     }
 
+    /// Speeds up the syncs of large files and directories. Implies [`disk`](Self::disk). A sync then reads only the
+    /// pages and names that the kernel reports as used, instead of the whole file or directory.
+    ///
+    /// Such a sync can miss a write, for example if another process evicts a part of the file from the page cache. A
+    /// power loss then undoes data that the peer has synced. Files gain only on ext4 with Linux 6.5 or later. Default:
+    /// `false`. OTP has no such option.
+    pub fn incremental_syncs(mut self, incremental_syncs: bool) -> Self {
+        self.incremental_syncs = incremental_syncs;
+        self.turned_off.extend((!incremental_syncs).then_some("incremental_syncs"));
+        self
+    }
+
     /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
     /// their names. An existing file is never overwritten; if its content differs, the console shows a note. Needs
     /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
@@ -601,6 +614,7 @@ impl fmt::Display for StartOptions {
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),
+            ("incremental_syncs", self.incremental_syncs.then(|| "true".to_owned())),
             ("files", (!self.files.is_empty()).then(|| format!("{:?}", self.files))),
             ("current_dir", self.current_dir.as_ref().map(|dir| format!("{dir:?}"))),
             ("wait_boot", Some(self.wait_boot.to_string()).filter(|wait| *wait != defaults.wait_boot.to_string())),

@@ -43,8 +43,33 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         true => same_address(&new, now)?,
         false => new.env.extend(given.env.iter().filter(|(name, _)| name == ip::VARIABLE).cloned()),
     }
-    let StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, .. } = given.clone();
-    Ok(StartOptions { name, host, longnames, network, on, current_dir, own_dir, disk, fillable, ports, ..new })
+    let StartOptions {
+        name,
+        host,
+        longnames,
+        network,
+        on,
+        current_dir,
+        own_dir,
+        disk,
+        fillable,
+        incremental_syncs,
+        ..
+    } = given.clone();
+    Ok(StartOptions {
+        name,
+        host,
+        longnames,
+        network,
+        on,
+        current_dir,
+        own_dir,
+        disk,
+        fillable,
+        incremental_syncs,
+        ports,
+        ..new
+    })
 }
 
 /// Keeps the old program and the old `ready` if `new` omits them. A restart may set both explicitly.
@@ -66,6 +91,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     implied.imply();
     let switches = [
         ("fillable", implied.fillable, now.fillable),
+        ("incremental_syncs", implied.incremental_syncs, now.incremental_syncs),
         ("disk", implied.disk, now.disk),
         ("own_dir", implied.own_dir, now.own_dir),
     ];

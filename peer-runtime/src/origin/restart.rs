@@ -61,9 +61,9 @@ impl Peer {
     ///
     /// The peer keeps its name, address, ports, directory and disk. The following options therefore keep their values
     /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
-    /// `disk`, `fillable`, the variable `PEER_IP`, and the host that a wrapper command such as `ssh` connects to.
-    /// `ports` can add new port names. The executable and `ready` also keep their values if omitted, but they can be
-    /// changed.
+    /// `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host that a wrapper command such as
+    /// `ssh` connects to. `ports` can add new port names. The executable and `ready` also keep their values if omitted,
+    /// but they can be changed.
     ///
     /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
     /// files that the peer has deleted.

@@ -64,6 +64,7 @@ async fn a_refused_option_leaves_the_peer_as_it_is() -> peer::Result {
         (same().own_dir(false), "own_dir"),
         (same().disk(true), "disk"),
         (same().fillable(true), "fillable"),
+        (same().incremental_syncs(true), "incremental_syncs"),
         (same().ports([("client", 7001)]), "ports"),
         (same().env_var("PEER_IP", "127.0.0.2"), "env"),
         (same().arg("a\0b"), "args"),

@@ -109,7 +109,7 @@ impl StartOptions {
 
     /// Turns on the options that other options imply.
     pub(crate) fn imply(&mut self) {
-        self.disk |= self.fillable;
+        self.disk |= self.fillable || self.incremental_syncs;
         self.own_dir |= self.disk;
     }
 

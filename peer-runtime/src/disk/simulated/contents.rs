@@ -56,6 +56,8 @@ impl FileSet {
 
 #[derive(Default)]
 pub(super) struct Contents {
+    /// Whether a sync may rely on the page cache to tell which pages of a large file it must read.
+    pub(super) is_incremental: bool,
     files: HashMap<InodeId, Tracked>,
     /// The total size of the synced contents.
     size: u64,
@@ -86,6 +88,10 @@ impl Tracked {
 }
 
 impl Contents {
+    pub(super) fn new(is_incremental: bool) -> Self {
+        Self { is_incremental, ..Self::default() }
+    }
+
     pub(super) fn size(&self) -> u64 {
         self.size
     }
@@ -119,7 +125,8 @@ impl Contents {
     /// Returns what a sync would save now: the current content of the file, without its dropped pages. Fails if that
     /// needs more than `room` bytes.
     pub(super) fn written(&mut self, inode: &Inode, room: u64) -> io::Result<Content> {
-        let habits = Habits { bypasses_cache: self.uncached.contains(inode), punches: self.punched.contains(inode) };
+        let bypasses_cache = !self.is_incremental || self.uncached.contains(inode);
+        let habits = Habits { bypasses_cache, punches: self.punched.contains(inode) };
         let Tracked { synced, mirror, dropped, .. } = self.tracked(inode);
         if dropped.is_empty() {
             return mirror.read(inode, room, habits);

@@ -371,7 +371,7 @@ impl Controller {
         loss.has_synced = self.has_synced || !loss.exempt.is_empty();
         self.faults.lost_power(&loss, self.synced_outside.take());
         // Reset the image, so that the next start treats the whole directory as synced.
-        self.image = Image::empty(&self.image.names.path)?;
+        self.image.reset()?;
         Ok(loss)
     }
 }

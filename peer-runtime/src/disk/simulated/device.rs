@@ -33,17 +33,19 @@ pub(crate) struct Device {
     jobs: mpsc::Sender<Job>,
     switches: Arc<Switches>,
     is_fillable: bool,
+    is_incremental: bool,
 }
 
 impl Device {
     /// Creates the disk for the directory of a peer.
     pub(crate) fn new(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Self, Error> {
         let directory = options.current_dir.clone().unwrap_or_default().canonicalize();
-        let image = directory.and_then(|directory| Image::empty(&directory)).map_err(not_started)?;
+        let image =
+            directory.and_then(|directory| Image::empty(&directory, options.incremental_syncs)).map_err(not_started)?;
         let (faults, (jobs, inbox)) = (Faults::new(peer, owner), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
         threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox)).map_err(not_started)?;
-        Ok(Self { jobs, switches, is_fillable: options.fillable })
+        Ok(Self { jobs, switches, is_fillable: options.fillable, is_incremental: options.incremental_syncs })
     }
 
     /// Starts a process through the `spawn` callback, with its system calls intercepted by this disk.
@@ -57,7 +59,11 @@ impl Device {
             disk.image.adopt_changes()
         });
         let inbox = prepared.await.and_then(|()| ListenerInbox::open()).map_err(not_started)?;
-        request.intercept = Some(Intercept { inbox: inbox.name.clone(), with_writes: self.is_fillable });
+        request.intercept = Some(Intercept {
+            inbox: inbox.name.clone(),
+            with_writes: self.is_fillable,
+            with_bypasses: self.is_incremental,
+        });
         let spawned = spawn(request).await?;
         let device = self.clone();
         let listen = |listener| threads::spawn("peer-disk-calls", move || device.listen(&Arc::new(listener)));

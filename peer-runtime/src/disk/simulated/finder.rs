@@ -1,5 +1,8 @@
 //! Finds hard links and changed names in the real directory. It searches the directory until that has become
 //! expensive, and then builds an index. Small directories need no index, and the kernel limits their number.
+//!
+//! The index can lag behind, because the kernel reports a name only after other threads can see it. So by default it
+//! serves only the search for hard links, which compares its result with the inode's link count.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
@@ -31,11 +34,13 @@ pub(super) struct Finder {
     index: Option<Index>,
     /// How many names have been read since the last attempt to build the index.
     effort: usize,
+    /// Whether the index also tells which names a sync of a directory must read.
+    is_incremental: bool,
 }
 
 impl Finder {
-    pub(super) fn new(root: &Inode) -> io::Result<Self> {
-        Ok(Self { root: root.clone(), path: root.path()?, index: None, effort: 0 })
+    pub(super) fn new(root: &Inode, is_incremental: bool) -> io::Result<Self> {
+        Ok(Self { root: root.clone(), path: root.path()?, index: None, effort: 0, is_incremental })
     }
 
     /// Records that a search or a listing has read this many names.
@@ -55,6 +60,9 @@ impl Finder {
 
     /// Returns the names in a directory that have changed since the last call. After `None`, the caller must list it.
     pub(super) fn take_changed(&mut self, directory: InodeId) -> Option<BTreeSet<OsString>> {
+        if !self.is_incremental {
+            return None;
+        }
         self.update();
         self.index.as_mut()?.take_changed(directory)
     }

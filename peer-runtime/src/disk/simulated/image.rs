@@ -56,10 +56,10 @@ pub(super) struct Image {
 }
 
 impl Image {
-    pub(super) fn empty(path: &Path) -> io::Result<Self> {
+    pub(super) fn empty(path: &Path, is_incremental: bool) -> io::Result<Self> {
         Ok(Self {
-            names: Names::new(root_at(path)?)?,
-            contents: Contents::default(),
+            names: Names::new(root_at(path)?, is_incremental)?,
+            contents: Contents::new(is_incremental),
             journal: Journal::default(),
             undo: Undo::default(),
             outside: Outside::default(),
@@ -70,6 +70,12 @@ impl Image {
             synced_before: SystemTime::UNIX_EPOCH,
             left: HashMap::new(),
         })
+    }
+
+    /// Makes the image empty again.
+    pub(super) fn reset(&mut self) -> io::Result<()> {
+        *self = Self::empty(&self.names.path, self.contents.is_incremental)?;
+        Ok(())
     }
 
     /// Makes a change that becomes durable when the journal completes its ticket.
@@ -230,7 +236,7 @@ impl Image {
     /// Marks as synced the changes that the test made while the peer was not running.
     pub(super) fn adopt_changes(&mut self) -> io::Result<()> {
         if root_at(&self.names.path)?.id != self.names.root.id {
-            *self = Self::empty(&self.names.path)?;
+            self.reset()?;
         }
         if self.left.is_empty() {
             return self.adopt_all();

@@ -1,9 +1,9 @@
-//! Keeps a copy of a file up to date, without reading all of a large file each time.
+//! Keeps a copy of a file up to date. With the option `incremental_syncs`, it reads only a part of a large file.
 //!
 //! The disk does not see writes, but every ordinary write leaves its page in the page cache. So the mirror evicts the
 //! file from that cache now and then, and afterwards reads only the pages that have come back. Dirty flags could not
 //! tell this, because the kernel clears them whenever it writes pages back. At any sign that something else has emptied
-//! the cache, the mirror reads the whole file.
+//! the cache, the mirror reads the whole file. But it misses an eviction of only a part of the file.
 
 use std::fs::File;
 use std::io;

@@ -48,9 +48,9 @@ pub(super) struct Changes {
 }
 
 impl Names {
-    pub(super) fn new(root: Inode) -> io::Result<Self> {
+    pub(super) fn new(root: Inode, is_incremental: bool) -> io::Result<Self> {
         let records = BTreeMap::from([(root.id, Record::new(&root))]);
-        Ok(Self { path: root.path()?, finder: Finder::new(&root)?, root, records })
+        Ok(Self { path: root.path()?, finder: Finder::new(&root, is_incremental)?, root, records })
     }
 
     pub(super) fn contains(&self, id: InodeId) -> bool {

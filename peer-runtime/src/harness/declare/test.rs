@@ -118,6 +118,8 @@ pub struct Test {
     pub disks: bool,
     /// Whether the test can fill up the simulated disks.
     pub fillable: bool,
+    /// Whether a sync on these disks reads only what seems to have changed.
+    pub incremental_syncs: bool,
     /// Whether the test has a network of its own.
     pub network: bool,
     /// The body of the test.
@@ -156,6 +158,7 @@ impl Test {
         own_dirs: false,
         disks: false,
         fillable: false,
+        incremental_syncs: false,
         network: false,
         body: Body::Here(|_| Box::pin(async { Ok(()) })),
     };

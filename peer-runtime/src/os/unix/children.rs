@@ -82,4 +82,5 @@ pub(crate) struct Intercept {
     /// The name of the socket on which the origin waits for the seccomp listener.
     pub(crate) inbox: Vec<u8>,
     pub(crate) with_writes: bool,
+    pub(crate) with_bypasses: bool,
 }

@@ -113,9 +113,17 @@ impl Effect {
     }
 }
 
-pub(crate) fn filter(with_writes: bool) -> Filter {
-    let writes = WRITES.map(Rule::always);
-    Filter::new(&[SYNCS, CACHE_BYPASSES, PUNCHES, if with_writes { &writes } else { &[] }].concat())
+/// Returns the filter of a disk. Only a full disk needs the writes, and only incremental syncs need the calls that
+/// change a file without leaving a page in the page cache.
+pub(crate) fn filter(with_writes: bool, with_bypasses: bool) -> Filter {
+    let mut rules = [SYNCS, &[SHIFT]].concat();
+    if with_bypasses {
+        rules.extend([CACHE_BYPASSES, PUNCHES].concat());
+    }
+    if with_writes {
+        rules.extend(WRITES.map(Rule::always));
+    }
+    Filter::new(&rules)
 }
 
 /// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.

@@ -26,9 +26,9 @@ pub(crate) struct Interception {
 }
 
 impl Interception {
-    pub(crate) fn prepare(Intercept { inbox, with_writes }: &Intercept) -> io::Result<Self> {
+    pub(crate) fn prepare(Intercept { inbox, with_writes, with_bypasses }: &Intercept) -> io::Result<Self> {
         let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(inbox)?)?;
-        Ok(Self { filter: disk::filter(*with_writes), origin })
+        Ok(Self { filter: disk::filter(*with_writes, *with_bypasses), origin })
     }
 
     /// Runs in the new process, before it executes its program. Does not allocate.
