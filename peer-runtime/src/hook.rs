@@ -14,7 +14,7 @@ use peer_node::protocol::registry;
 use crate::harness;
 use crate::process::{client, host, keeper};
 use crate::protocol::wire::keeper::KEEPER;
-use crate::{net, os, scope};
+use crate::{disk, net, os, scope};
 
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
 static RUNTIME: &'static dyn Extension = &Runtime;
@@ -25,7 +25,7 @@ impl Extension for Runtime {
     fn before_main(&self, start: &os::Start, args: &[OsString]) -> bool {
         os::open_files::record();
         if args.len() == 2 && args[1] == KEEPER {
-            keeper::serve(start);
+            keeper::serve(start, disk::prepare_interception);
         }
         host::serve_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]

@@ -121,6 +121,6 @@ impl Ending {
 
 /// The exits that show a death by `signal`. A shell reports it as exit status 128 plus the signal's number.
 pub(crate) fn deaths_by(signal: Signal) -> [Reason; 2] {
-    let number = signal.native().as_raw();
+    let number = signal.number();
     [Reason::Killed(number), Reason::Exited(128 + number)]
 }

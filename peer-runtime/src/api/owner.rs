@@ -36,14 +36,12 @@ pub(crate) enum PeerEvent<'a> {
     Message(Message),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
     #[cfg(feature = "faults")]
-    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "only a simulated disk sends it"))]
     Band(&'a FaultBand),
     /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
     Crashed(String),
     /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
     /// The warning is printed even if the test passes.
     #[cfg(feature = "faults")]
-    #[cfg_attr(not(linux_backend), allow(dead_code, reason = "only a simulated disk sends it"))]
     Caveat(Caveat),
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.

@@ -4,7 +4,7 @@
 //! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
 //! return or a dropped future cannot lose it.
 
-#![cfg_attr(not(all(feature = "faults", linux_backend)), allow(dead_code, reason = "most caveats are about faults"))]
+#![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "most caveats are about faults"))]
 
 use std::fmt;
 use std::path::PathBuf;

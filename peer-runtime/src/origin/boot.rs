@@ -207,7 +207,7 @@ pub(super) async fn begin(
     let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
     let (spawn, disk) = (|request| spawn(request, launch_spec, &node, host.as_ref()), launch_spec.disk.clone());
     let spawned = match &disk {
-        Some(disk) => disk.spawn(request, spawn).await?,
+        Some(disk) => crate::disk::spawn(disk, request, spawn).await?,
         None => spawn(request).await?,
     };
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };

@@ -288,7 +288,7 @@ impl Control {
                 if !matches!(signal, Signal::Hup | Signal::Usr1 | Signal::Usr2) {
                     peer.record_end_request();
                 }
-                peer.process.signal(peer.identity.os_pid(), signal);
+                peer.process.signal(peer.identity.os_pid(), signal.number());
             }
             Action::AskToStop(why) => {
                 if peer.identity.options.shutdown == Shutdown::Close {

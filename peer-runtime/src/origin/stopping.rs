@@ -43,7 +43,7 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     peer.record_end_request();
     let by_signal = |signal: Signal| {
         peer.console.note(&format!("sent {signal} to stop it"));
-        peer.process.signal(peer.identity.os_pid(), signal);
+        peer.process.signal(peer.identity.os_pid(), signal.number());
         true
     };
     match (peer.identity.options.shutdown, peer.identity.kind.dialect()) {

@@ -6,7 +6,6 @@ pub(crate) mod disk;
 mod files;
 mod handle;
 mod hold;
-pub(crate) mod interception;
 mod leases;
 #[cfg(hosts)]
 mod libraries;

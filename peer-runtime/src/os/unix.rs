@@ -14,7 +14,7 @@ mod terminate;
 pub(crate) use addresses::addresses;
 #[cfg(hosts)]
 pub(crate) use addresses::interfaces;
-pub(crate) use children::{Exit, Intercept, SpawnPlan, Step, next_ended};
+pub(crate) use children::{Exit, Interceptor, SpawnPlan, Step, next_ended};
 pub(crate) use search::contains;
 #[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

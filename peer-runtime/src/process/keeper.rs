@@ -13,7 +13,7 @@ use peer_node::diag::panic;
 use rustix::process::Signal;
 
 use crate::os::tree;
-use crate::os::{self, Orphans, ProcessHandle, Start};
+use crate::os::{self, Interceptor, Orphans, ProcessHandle, Start};
 use crate::protocol::wire::keeper::{FromKeeper, ProcessRequest, ToKeeper};
 
 mod origin_socket;
@@ -36,8 +36,8 @@ const FIRST_FREE: u32 = 3;
 const MOST_URGENT: i32 = -20;
 
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the origin exits.
-pub(crate) fn serve(start: &Start) -> ! {
-    if let Err(error) = begin(start) {
+pub(crate) fn serve(start: &Start, interceptor: Interceptor) -> ! {
+    if let Err(error) = begin(start, interceptor) {
         // Report the error to the origin. Sending fails if the origin has already exited.
         let unable = FromKeeper::Unable { why: error.to_string() };
         let _ = OriginSocket::take_stdin().and_then(|mut socket| socket.send(&unable));
@@ -47,7 +47,7 @@ pub(crate) fn serve(start: &Start) -> ! {
 
 /// Sets this process up as a keeper, and handles the origin's requests until the origin exits. Returns an error if the
 /// setup fails.
-fn begin(start: &Start) -> io::Result<()> {
+fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
     let with = |what: &'static str| move |error| io::Error::other(format!("{what}: {error}"));
     os::close_from(start, FIRST_FREE);
     os::open_files::raise_to(os::open_files::PLENTY);
@@ -58,7 +58,7 @@ fn begin(start: &Start) -> io::Result<()> {
     let origin = std::os::unix::process::parent_id();
     let handle = ProcessHandle::open(origin).map_err(with(ProcessHandle::FACILITY))?;
     let nice = raise_priority().map_err(with("getpriority"))?;
-    let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice);
+    let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice, interceptor);
     let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
     if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
         // Sending fails if the origin has already exited.
@@ -128,7 +128,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                     // Ignore this request, because the origin examines local processes itself.
                     ProcessRequest::Examine(_) => {}
                     ProcessRequest::Kill => supervisor.kill(tag),
-                    ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal.native()),
+                    ProcessRequest::Signal { pid, signal } => supervisor.signal(tag, pid, signal),
                     ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),
                     ProcessRequest::Resume { turn } => supervisor.resume(tag, turn)?,
                 },

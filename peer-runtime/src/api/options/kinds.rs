@@ -172,16 +172,15 @@ pub enum Signal {
 }
 
 impl Signal {
-    pub(crate) fn native(self) -> rustix::process::Signal {
-        use rustix::process::Signal as Native;
+    pub(crate) fn number(self) -> i32 {
         match self {
-            Self::Hup => Native::HUP,
-            Self::Int => Native::INT,
-            Self::Quit => Native::QUIT,
-            Self::Kill => Native::KILL,
-            Self::Usr1 => Native::USR1,
-            Self::Usr2 => Native::USR2,
-            Self::Term => Native::TERM,
+            Self::Hup => libc::SIGHUP,
+            Self::Int => libc::SIGINT,
+            Self::Quit => libc::SIGQUIT,
+            Self::Kill => libc::SIGKILL,
+            Self::Usr1 => libc::SIGUSR1,
+            Self::Usr2 => libc::SIGUSR2,
+            Self::Term => libc::SIGTERM,
         }
     }
 }

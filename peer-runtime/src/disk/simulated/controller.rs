@@ -19,6 +19,7 @@ use super::queue::{Call, PendingSync, Queue};
 use super::recorder::{LATENCY, Recorder};
 use super::restore::restore;
 use crate::disk::crash::{Recording, SyncCall};
+use crate::disk::event::Event;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::disk::{self, Created, Creation, Effect, Inode};
@@ -78,7 +79,7 @@ impl Controller {
         let fault = self.faults.sync();
         if self.pending.oldest().is_some() {
             self.has_synced = true;
-            self.faults.met_sync();
+            self.faults.report(Event::MetSync);
         }
         if fault != Some(SyncFault::Hold) {
             self.watchers.clear();
@@ -150,7 +151,7 @@ impl Controller {
     fn warn_of_spared_pages(&mut self) -> io::Result<()> {
         for file in std::mem::take(&mut self.image.contents.spared) {
             if let Some(path) = self.image.names.locate(&file)? {
-                self.faults.spared_pages(path);
+                self.faults.report(Event::SparedPages(path));
             }
         }
         Ok(())
@@ -223,7 +224,7 @@ impl Controller {
     fn refusal(&mut self, effect: &Effect) -> io::Result<Option<Errno>> {
         Ok(match effect {
             Effect::Allocate(inode) if self.faults.is_full() => self.image.names.locate(inode)?.map(|_| {
-                self.faults.refused_write();
+                self.faults.report(Event::RefusedWrite);
                 Errno::NOSPC
             }),
             Effect::SetUpRing => {

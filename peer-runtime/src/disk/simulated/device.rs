@@ -3,13 +3,11 @@
 
 use std::fs::File;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
-use peer_base::diag::node_id::NodeId;
 use peer_base::util::threads;
-use peer_node::diag::error::{Error, ErrorKind, Operation};
 use tokio::sync::oneshot;
 
 use super::controller::{Controller, Job};
@@ -17,16 +15,12 @@ use super::faults::{Faults, Switches};
 use super::image::Image;
 use super::queue::Call;
 use super::recorder::Recorder;
-use crate::api::options::StartOptions;
-use crate::api::owner::Owner;
 use crate::disk::crash::Recording;
+use crate::disk::event::Observer;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
-use crate::os::Intercept;
-use crate::os::disk::{is_plain_write, synced_length};
-use crate::os::interception::ListenerInbox;
+use crate::os::disk::{ListenerInbox, is_plain_write, synced_length};
 use crate::os::seccomp::{Answer, Listener};
-use crate::process::client::{SpawnRequest, Spawned};
 
 #[derive(Clone)]
 pub(crate) struct Device {
@@ -37,38 +31,33 @@ pub(crate) struct Device {
 }
 
 impl Device {
-    /// Creates the disk for the directory of a peer.
-    pub(crate) fn new(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Self, Error> {
-        let directory = options.current_dir.clone().unwrap_or_default().canonicalize();
-        let image =
-            directory.and_then(|directory| Image::empty(&directory, options.incremental_syncs)).map_err(not_started)?;
-        let (faults, (jobs, inbox)) = (Faults::new(peer, owner), mpsc::channel());
+    /// Creates the disk for the directory of a peer. The two flags are its options `fillable` and `incremental_syncs`.
+    pub(crate) fn new(
+        directory: &Path,
+        is_fillable: bool,
+        is_incremental: bool,
+        observer: Observer,
+    ) -> io::Result<Self> {
+        let image = Image::empty(&directory.canonicalize()?, is_incremental)?;
+        let (faults, (jobs, inbox)) = (Faults::new(observer), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
-        threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox)).map_err(not_started)?;
-        Ok(Self { jobs, switches, is_fillable: options.fillable, is_incremental: options.incremental_syncs })
+        threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox))?;
+        Ok(Self { jobs, switches, is_fillable, is_incremental })
     }
 
-    /// Starts a process through the `spawn` callback, with its system calls intercepted by this disk.
-    pub(crate) async fn spawn<F: Future<Output = Result<Spawned, Error>>>(
-        &self,
-        mut request: SpawnRequest,
-        spawn: impl FnOnce(SpawnRequest) -> F,
-    ) -> Result<Spawned, Error> {
+    /// Turns the power on for a new process. The keeper must spawn that process with the request of the result.
+    pub(crate) async fn before_spawn(&self) -> io::Result<ListenerInbox> {
         let prepared = self.ask(|disk| {
             disk.faults.power_on();
             disk.image.adopt_changes()
         });
-        let inbox = prepared.await.and_then(|()| ListenerInbox::open()).map_err(not_started)?;
-        request.intercept = Some(Intercept {
-            inbox: inbox.name.clone(),
-            with_writes: self.is_fillable,
-            with_bypasses: self.is_incremental,
-        });
-        let spawned = spawn(request).await?;
-        let device = self.clone();
-        let listen = |listener| threads::spawn("peer-disk-calls", move || device.listen(&Arc::new(listener)));
-        inbox.take().and_then(listen).inspect_err(|_| spawned.process.kill()).map_err(not_started)?;
-        Ok(spawned)
+        prepared.await.and_then(|()| ListenerInbox::open(self.is_fillable, self.is_incremental))
+    }
+
+    /// Begins to answer the intercepted system calls of the new process.
+    pub(crate) fn after_spawn(&self, inbox: ListenerInbox) -> io::Result<()> {
+        let (device, listener) = (self.clone(), inbox.take()?);
+        threads::spawn("peer-disk-calls", move || device.listen(&Arc::new(listener))).map(drop)
     }
 
     /// Receives the intercepted system calls. This thread must do nothing slow, because a signal can interrupt the
@@ -205,8 +194,4 @@ impl Device {
         // Sending fails if the controller thread has panicked. `ask` reports that case.
         let _ = self.jobs.send(Box::new(job));
     }
-}
-
-fn not_started(error: io::Error) -> Error {
-    Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `disk`: {error}"))
 }

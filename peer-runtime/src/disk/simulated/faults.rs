@@ -1,20 +1,13 @@
-//! The active faults of a disk, and their descriptions in reports.
+//! The active faults of a disk.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use peer_base::diag::node_id::NodeId;
-use peer_base::util::timeouts::display;
-
-use crate::api::owner::{Owner, PeerEvent};
-use crate::diag::caveat::{Caveat, Doubt};
-use crate::diag::fault_band::FaultBand;
+use crate::disk::event::{Event, Observer};
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
-
-const FULL: &str = "the disk is full";
 
 /// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]
@@ -40,92 +33,47 @@ pub(super) struct Switches {
 }
 
 pub(super) struct Faults {
-    peer: String,
-    /// The peer's display name: its label if it has one, otherwise its name.
-    shown: String,
-    owner: Arc<dyn Owner>,
+    observer: Observer,
     pub(super) switches: Arc<Switches>,
-    sync: Option<(SyncFault, FaultBand)>,
-    full: Option<FaultBand>,
-    off: Option<FaultBand>,
+    sync: Option<SyncFault>,
     /// The seed with which power losses are torn.
     tear: Option<u64>,
     remarked: HashSet<Remark>,
-    /// Warnings that a fault has had no effect. `no_sync` is withdrawn when the fault affects a sync, `no_write` when a
-    /// write is refused, `no_file` when a power loss finds a file, and `no_tear` when a torn power loss finds an
-    /// unsynced change.
-    no_sync: Option<Caveat>,
-    no_write: Option<Caveat>,
-    no_file: Option<Caveat>,
-    no_tear: Option<Caveat>,
 }
 
 impl Faults {
-    pub(super) fn new(peer: &NodeId, owner: Arc<dyn Owner>) -> Self {
-        let (switches, remarked, no_sync, no_write, no_file) = Default::default();
-        Self {
-            peer: peer.name.to_string(),
-            shown: peer.shown().to_owned(),
-            owner,
-            switches,
-            sync: None,
-            full: None,
-            off: None,
-            tear: None,
-            no_tear: None,
-            remarked,
-            no_sync,
-            no_write,
-            no_file,
-        }
+    pub(super) fn new(observer: Observer) -> Self {
+        Self { observer, switches: Arc::default(), sync: None, tear: None, remarked: HashSet::new() }
+    }
+
+    pub(super) fn report(&mut self, event: Event) {
+        (self.observer)(event);
     }
 
     pub(super) fn sync(&self) -> Option<SyncFault> {
-        let is_off = self.switches.is_off.load(Ordering::Acquire);
-        if is_off { Some(SyncFault::Hold) } else { self.sync.as_ref().map(|(fault, _)| *fault) }
+        if self.switches.is_off.load(Ordering::Acquire) { Some(SyncFault::Hold) } else { self.sync }
     }
 
     pub(super) fn set_sync(&mut self, fault: Option<SyncFault>) {
-        let before = self.sync.take().inspect(|(_, band)| band.end()).map(|(fault, _)| fault);
-        let text = fault.map(|fault| match fault {
-            SyncFault::Hold => "syncs are held".to_owned(),
-            SyncFault::Delay(delay) => format!("syncs take {}", display(delay)),
-            SyncFault::Fail => "syncs fail".to_owned(),
-            SyncFault::DropPages => "syncs fail and drop their pages".to_owned(),
-        });
-        self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
-        // If this fault is already active, do not raise a second caveat for it.
-        if fault != before {
-            self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
-        }
-    }
-
-    pub(super) fn met_sync(&mut self) {
-        self.no_sync.take().inspect(Caveat::withdraw);
-    }
-
-    pub(super) fn refused_write(&mut self) {
-        self.no_write.take().inspect(Caveat::withdraw);
+        self.sync = fault;
+        self.report(Event::SyncFault(fault));
     }
 
     pub(super) fn end_hold(&mut self) {
-        if matches!(self.sync, Some((SyncFault::Hold, _))) {
+        if self.sync == Some(SyncFault::Hold) {
             self.set_sync(None);
         }
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.full.is_some()
+        self.switches.is_full.load(Ordering::Acquire)
     }
 
     pub(super) fn set_full(&mut self, is_full: bool) {
-        if is_full == self.is_full() {
-            return;
+        if is_full != self.is_full() {
+            self.report(Event::Full(is_full));
+            self.switches.is_full.store(is_full, Ordering::Release);
         }
-        self.full.take().inspect(FaultBand::end);
-        self.full = is_full.then(|| self.begin(FULL));
-        self.no_write = is_full.then(|| self.raise(Doubt::NoWrite(format!("{}: {FULL}", self.peer))));
-        self.switches.is_full.store(is_full, Ordering::Release);
     }
 
     pub(super) fn tear(&self) -> Option<u64> {
@@ -134,13 +82,7 @@ impl Faults {
 
     pub(super) fn set_tear(&mut self, seed: u64) {
         self.tear = Some(seed);
-        self.expect_tear();
-    }
-
-    fn expect_tear(&mut self) {
-        if self.no_tear.is_none() {
-            self.no_tear = Some(self.raise(Doubt::NoTear(self.peer.clone())));
-        }
+        self.report(Event::Tearing);
     }
 
     pub(super) fn heal(&mut self) {
@@ -153,58 +95,27 @@ impl Faults {
         self.set_full(false);
     }
 
-    /// Records a power loss for the report. `outside` is a file that the peer has synced outside its directory.
+    /// Reports a power loss. `outside` is a file that the peer has synced outside its directory.
     pub(super) fn lost_power(&mut self, loss: &PowerLoss, outside: Option<PathBuf>) {
-        self.off.take().inspect(FaultBand::end);
-        self.off = Some(self.begin(&format!("power loss ({})", loss.summary())));
-        if loss.seed().is_some() {
-            self.expect_tear();
-        }
-        self.no_tear.iter().filter(|_| loss.has_torn()).for_each(Caveat::withdraw);
-        // Keep one warning for all power losses, and withdraw it permanently once any power loss finds files in the
-        // directory. It is normal for some power losses to happen before the peer has written anything.
-        let no_file = self.no_file.take().unwrap_or_else(|| self.raise(Doubt::NoFile(self.peer.clone())));
-        if loss.had_files() {
-            no_file.withdraw();
-        }
-        self.no_file = Some(no_file);
+        let (is_torn, has_torn) = (loss.seed().is_some(), loss.has_torn());
+        self.report(Event::PowerOff { summary: loss.summary(), is_torn, has_torn, had_files: loss.had_files() });
         self.not_tested(loss.exempt(), outside);
     }
 
-    /// Warns about the files that cannot lose data.
-    pub(super) fn not_tested<'a>(&self, exempt: impl IntoIterator<Item = &'a PathBuf>, outside: Option<PathBuf>) {
-        let node = || self.peer.clone();
-        let exempt = exempt.into_iter().map(|path| Doubt::ExemptFile { node: node(), path: path.clone() });
-        for doubt in outside.map(|path| Doubt::FileOutside { node: node(), path }).into_iter().chain(exempt) {
-            self.raise(doubt);
-        }
-    }
-
-    /// Warns that a shift of this file's data has saved pages that a failed sync should have dropped.
-    pub(super) fn spared_pages(&self, path: PathBuf) {
-        self.raise(Doubt::SparedPages { node: self.peer.clone(), path });
+    /// Reports the files that cannot lose data.
+    pub(super) fn not_tested<'a>(&mut self, exempt: impl IntoIterator<Item = &'a PathBuf>, outside: Option<PathBuf>) {
+        let exempt = exempt.into_iter().cloned().map(Event::Exempt);
+        outside.map(Event::SyncedOutside).into_iter().chain(exempt).for_each(&mut self.observer);
     }
 
     pub(super) fn power_on(&mut self) {
-        self.off.take().inspect(FaultBand::end);
+        self.report(Event::PowerOn);
         self.switches.is_off.store(false, Ordering::Release);
     }
 
     pub(super) fn remark(&mut self, remark: Remark, text: &str) {
         if self.remarked.insert(remark) {
-            self.owner.event(&self.peer, PeerEvent::Note(text));
+            self.report(Event::Note(text.to_owned()));
         }
-    }
-
-    fn raise(&self, doubt: Doubt) -> Caveat {
-        let caveat = Caveat::new(doubt);
-        self.owner.event(&self.peer, PeerEvent::Caveat(caveat.clone()));
-        caveat
-    }
-
-    fn begin(&self, text: &str) -> FaultBand {
-        let band = FaultBand::begin(format!("{}: {text}", self.shown), vec![self.peer.clone()]);
-        self.owner.event(&self.peer, PeerEvent::Band(&band));
-        band
     }
 }

@@ -68,7 +68,7 @@ fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
             matches!(event, Event::Examined(Condition::Ending | Condition::InCrashHandler(_)) | Event::Waited { .. });
         for action in machine.handle(event) {
             match action {
-                Action::Signal(signal) => done.signals.push(signal.native().as_raw()),
+                Action::Signal(signal) => done.signals.push(signal.number()),
                 Action::AskToStop(_) => done.has_asked_to_stop = true,
                 Action::Kill => done.has_killed |= !is_reaction,
                 Action::End { ending, .. } => return (ending, done),

@@ -12,7 +12,6 @@ use std::sync::OnceLock;
 use rustix::process::Pid;
 
 use super::hold;
-use super::interception::Interception;
 use super::namespaces::Joining;
 use super::signals::SignalFd;
 use crate::os::procfs::Proc;
@@ -37,7 +36,6 @@ struct CloneContext<'a> {
     parent: libc::pid_t,
     /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at once.
     highest: RawFd,
-    interception: Option<Interception>,
     /// Whether the child has run. It stays false in qemu and valgrind, whose `clone` does not share memory.
     has_run: bool,
     problem: Option<(Step, c_int)>,
@@ -54,7 +52,6 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
         // SAFETY: `getpid` always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
-        interception: plan.intercept.map(Interception::prepare).transpose().map_err(|error| (Step::Fork, error))?,
         has_run: false,
         problem: None,
     };
@@ -142,8 +139,8 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, ptr::null_mut());
-        if let Some(interception) = &context.interception {
-            interception.begin().map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
+        if let Some(intercept) = &plan.interception {
+            intercept().map_err(|error| (Step::Intercept, error.raw_os_error().unwrap_or_default()))?;
         }
         close_all_but_standard(context.highest);
         if plan.is_held {

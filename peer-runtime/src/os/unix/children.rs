@@ -1,14 +1,21 @@
 //! Types and functions for spawning the keeper's children and detecting their exit.
 
 use std::ffi::CString;
+use std::io;
 use std::os::fd::BorrowedFd;
 
 use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
 
+/// Prepares the interception of a new process's system calls, for a simulated disk. It runs in the keeper, and only it
+/// knows the format of its argument.
+pub(crate) type Interceptor = fn(&[u8]) -> io::Result<Interception>;
+
+/// Runs in the new process before that executes its program. It must not allocate, lock or unwind.
+pub(crate) type Interception = Box<dyn Fn() -> io::Result<()>>;
+
 /// Describes a process to spawn. The new process becomes the leader of its own session and process group.
-#[derive(Debug)]
 pub(crate) struct SpawnPlan<'a> {
     /// The paths to try to execute, in order.
     pub(crate) programs: &'a [CString],
@@ -28,7 +35,7 @@ pub(crate) struct SpawnPlan<'a> {
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "there are no networks"))]
     pub(crate) namespaces: &'a [String],
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the origin refuses disks there"))]
-    pub(crate) intercept: Option<&'a Intercept>,
+    pub(crate) interception: Option<Interception>,
     /// Whether the new process stops before the first instruction of its program, until it receives SIGCONT.
     #[cfg_attr(not(linux_backend), allow(dead_code, reason = "no process is traced there"))]
     pub(crate) is_held: bool,
@@ -74,13 +81,4 @@ pub(crate) fn next_ended() -> Option<(u32, Exit)> {
             };
         }
     }
-}
-
-/// A request to intercept a process's sync calls and pass them to the origin, for a simulated disk.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Intercept {
-    /// The name of the socket on which the origin waits for the seccomp listener.
-    pub(crate) inbox: Vec<u8>,
-    pub(crate) with_writes: bool,
-    pub(crate) with_bypasses: bool,
 }

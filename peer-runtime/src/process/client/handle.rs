@@ -19,7 +19,6 @@ use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::memory;
-use crate::api::options::Signal;
 use crate::api::peer_ip::HostAddress;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
@@ -263,7 +262,7 @@ impl Process {
     }
 
     /// Sends `signal` to the single process `pid`, which is either this process or one of its descendants.
-    pub(crate) fn signal(&self, pid: u32, signal: Signal) {
+    pub(crate) fn signal(&self, pid: u32, signal: i32) {
         self.keeper.request(self.tag, ProcessRequest::Signal { pid, signal });
     }
 

@@ -12,7 +12,6 @@ use peer_base::util::timeouts::Deadline;
 
 use crate::api::options::EnvValue;
 use crate::os;
-use crate::os::Intercept;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
 use crate::os::{processes, valgrind};
@@ -56,7 +55,7 @@ pub(crate) struct SpawnRequest {
     pub(crate) output: Output,
     /// The paths of the namespaces that the process joins.
     pub(crate) namespaces: Vec<String>,
-    pub(crate) intercept: Option<Intercept>,
+    pub(crate) intercept: Option<Vec<u8>>,
 }
 
 impl SpawnRequest {

@@ -6,7 +6,7 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
-use crate::os::{self, NameLease, SignalFd, SpawnPlan};
+use crate::os::{self, Interceptor, NameLease, SignalFd, SpawnPlan};
 use crate::protocol::wire::keeper::{DESCRIPTORS, Spawn, SpawnFailure, Step};
 
 /// The search path for a process without `PATH`, as in the C library.
@@ -20,11 +20,14 @@ pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<NameLease>, SpawnFailure
 pub(super) fn spawn(
     signals: &SignalFd,
     nice: i32,
+    interceptor: Interceptor,
     spawn: &Spawn,
     descriptors: &[OwnedFd; DESCRIPTORS],
 ) -> Result<u32, SpawnFailure> {
     let [directory, input, output, error] = descriptors;
     let programs = strings(programs(spawn))?;
+    let interception = spawn.intercept.as_deref().map(interceptor).transpose();
+    let interception = interception.map_err(|error| SpawnFailure { step: Step::Fork, errno: errno(&error) })?;
     let plan = SpawnPlan {
         programs: &programs,
         args: &spawn.args,
@@ -37,7 +40,7 @@ pub(super) fn spawn(
         umask: spawn.umask,
         open_files: spawn.open_files,
         namespaces: &spawn.namespaces,
-        intercept: spawn.intercept.as_ref(),
+        interception,
         is_held: spawn.is_held,
     };
     os::spawn(signals, &plan).map_err(|(step, error)| SpawnFailure { step, errno: errno(&error) })

@@ -14,7 +14,7 @@ use super::origin_socket::{Descriptors, OriginSocket};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
-use crate::os::{self, NameLease, Orphans, SignalFd};
+use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
 use crate::protocol::wire::keeper::{
     CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step,
 };
@@ -48,6 +48,7 @@ pub(super) struct Supervisor {
     signals: SignalFd,
     /// The nice value that the keeper gives to its children.
     nice: i32,
+    interceptor: Interceptor,
     search: Search,
     children: HashMap<ProcessTag, Child>,
     tags: HashMap<u32, ProcessTag>,
@@ -57,11 +58,18 @@ pub(super) struct Supervisor {
 }
 
 impl Supervisor {
-    pub(super) fn new(socket: OriginSocket, signals: SignalFd, inherited: Orphans, nice: i32) -> Self {
+    pub(super) fn new(
+        socket: OriginSocket,
+        signals: SignalFd,
+        inherited: Orphans,
+        nice: i32,
+        interceptor: Interceptor,
+    ) -> Self {
         Self {
             socket,
             signals,
             nice,
+            interceptor,
             search: Search::new(),
             children: HashMap::new(),
             tags: HashMap::new(),
@@ -77,8 +85,9 @@ impl Supervisor {
 
     pub(super) fn spawn(&mut self, spawn: &Spawn, descriptors: Descriptors) -> io::Result<()> {
         let spawned = match descriptors {
-            Some(descriptors) => spawn::hold_name(spawn)
-                .and_then(|name| Ok((name, spawn::spawn(&self.signals, self.nice, spawn, &descriptors)?))),
+            Some(descriptors) => spawn::hold_name(spawn).and_then(|name| {
+                Ok((name, spawn::spawn(&self.signals, self.nice, self.interceptor, spawn, &descriptors)?))
+            }),
             None => Err(SpawnFailure { step: Step::Fork, errno: Errno::MFILE.raw_os_error() }),
         };
         let outcome = spawned.map(|(name, pid)| {
@@ -119,8 +128,8 @@ impl Supervisor {
     }
 
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
-    pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, which: Signal) {
-        let Some(child) = self.running(tag) else { return };
+    pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, number: i32) {
+        let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else { return };
         // The node may be a descendant of the child, if a wrapper command such as `strace` started it.
         let below = if pid == child { None } else { self.below(tag).into_iter().find(|found| found.seen.pid == pid) };
         match below {

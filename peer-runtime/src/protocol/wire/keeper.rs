@@ -5,8 +5,6 @@ use std::ffi::CString;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::options::Signal;
-use crate::os::Intercept;
 use crate::os::process_tag::ProcessTag;
 pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
 pub(crate) use crate::os::{Exit, Step};
@@ -46,7 +44,7 @@ pub(crate) enum ProcessRequest {
     /// descendants.
     Kill,
     /// Sends a signal to one process: the spawned process itself, or its descendant `pid`.
-    Signal { pid: u32, signal: Signal },
+    Signal { pid: u32, signal: i32 },
     /// Stops the process and all its descendants; answered with `Paused`.
     Pause { turn: u32 },
     /// Resumes the processes that `Pause` stopped. Answered with `Paused`.
@@ -84,7 +82,8 @@ pub(crate) struct Spawn {
     pub(crate) is_held: bool,
     /// The paths of the namespaces that the process joins.
     pub(crate) namespaces: Vec<String>,
-    pub(crate) intercept: Option<Intercept>,
+    /// The argument for the keeper's `Interceptor`, if the process is on a simulated disk.
+    pub(crate) intercept: Option<Vec<u8>>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

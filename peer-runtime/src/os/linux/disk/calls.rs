@@ -115,7 +115,7 @@ impl Effect {
 
 /// Returns the filter of a disk. Only a full disk needs the writes, and only incremental syncs need the calls that
 /// change a file without leaving a page in the page cache.
-pub(crate) fn filter(with_writes: bool, with_bypasses: bool) -> Filter {
+pub(super) fn filter(with_writes: bool, with_bypasses: bool) -> Filter {
     let mut rules = [SYNCS, &[SHIFT]].concat();
     if with_bypasses {
         rules.extend([CACHE_BYPASSES, PUNCHES].concat());

@@ -51,7 +51,7 @@ impl LauncherProcess {
 
     /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
     pub(super) fn end(&self) {
-        if self.is_guard { self.process.signal(self.pid(), Signal::Term) } else { self.process.kill() }
+        if self.is_guard { self.process.signal(self.pid(), Signal::Term.number()) } else { self.process.kill() }
     }
 
     pub(super) async fn ended_within(&self, limit: Duration) -> Option<Reason> {

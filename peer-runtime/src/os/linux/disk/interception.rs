@@ -15,46 +15,41 @@ use rustix::net::{
     recvmsg, sendmsg, sockopt,
 };
 
-use crate::os::linux::disk;
+use super::calls;
 use crate::os::linux::seccomp::{Filter, Listener};
-use crate::os::unix::Intercept;
 
-/// The keeper's side of the handover: the filter to install, and the connection on which the listener is sent.
-pub(crate) struct Interception {
-    filter: Filter,
-    origin: UnixStream,
+/// The keeper's side of the handover. `request` is that of a `ListenerInbox`. The result runs in the new process, before
+/// that executes its program, and does not allocate.
+pub(crate) fn prepare_interception(request: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
+    let [with_writes, with_bypasses, inbox @ ..] = request else { return Err(io::ErrorKind::InvalidInput.into()) };
+    let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(inbox)?)?;
+    let filter = calls::filter(*with_writes != 0, *with_bypasses != 0);
+    Ok(Box::new(move || hand_over(&filter, &origin)))
 }
 
-impl Interception {
-    pub(crate) fn prepare(Intercept { inbox, with_writes, with_bypasses }: &Intercept) -> io::Result<Self> {
-        let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(inbox)?)?;
-        Ok(Self { filter: disk::filter(*with_writes, *with_bypasses), origin })
-    }
-
-    /// Runs in the new process, before it executes its program. Does not allocate.
-    pub(crate) fn begin(&self) -> io::Result<()> {
-        let listener = self.filter.install()?;
-        let descriptors = [listener.as_fd()];
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
-        let mut control = SendAncillaryBuffer::new(&mut space);
-        control.push(SendAncillaryMessage::ScmRights(&descriptors));
-        sendmsg(&self.origin, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
-        Ok(())
-    }
+fn hand_over(filter: &Filter, origin: &UnixStream) -> io::Result<()> {
+    let listener = filter.install()?;
+    let descriptors = [listener.as_fd()];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(&descriptors));
+    sendmsg(origin, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+    Ok(())
 }
 
 /// The origin's side of the handover: the socket on which the seccomp listener arrives.
 pub(crate) struct ListenerInbox {
     socket: UnixListener,
-    pub(crate) name: Vec<u8>,
+    /// What the keeper needs: the two arguments of the filter, and the name of the socket.
+    pub(crate) request: Vec<u8>,
 }
 
 impl ListenerInbox {
-    pub(crate) fn open() -> io::Result<Self> {
+    pub(crate) fn open(with_writes: bool, with_bypasses: bool) -> io::Result<Self> {
         let name = format!("peer-disk-{:x}", UnwrapErr(SysRng).random::<u128>()).into_bytes();
         let socket = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
         socket.set_nonblocking(true)?;
-        Ok(Self { socket, name })
+        Ok(Self { socket, request: [&[with_writes.into(), with_bypasses.into()], &name[..]].concat() })
     }
 
     /// Receives the seccomp listener after the spawn. Several listeners may have arrived, because a spawn is retried if
