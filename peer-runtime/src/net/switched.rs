@@ -10,6 +10,7 @@ mod joining;
 mod network;
 mod of_scope;
 pub(crate) mod session;
+mod start;
 mod traffic;
 
 pub(crate) use joining::{connect_from, enter};

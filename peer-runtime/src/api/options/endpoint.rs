@@ -27,9 +27,6 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// The last byte of the test process's own IP address in the network. Nodes use the lower numbers, starting at 1.
-    pub(crate) const CLIENT: u8 = 254;
-
     /// Returns the IP address of this endpoint.
     pub fn ip(&self) -> IpAddr {
         self.ip.into()
@@ -43,16 +40,12 @@ impl Endpoint {
     /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can resolve the name, but the
     /// test cannot.
     pub fn host_name(&self) -> String {
-        Self::name_of(self.host())
+        if self.host() == 254 { "test".to_owned() } else { format!("n{}", self.host()) }
     }
 
     /// The host number, which is the last byte of the IP address.
     pub(crate) fn host(self) -> u8 {
         self.ip.octets()[3]
-    }
-
-    pub(crate) fn name_of(host: u8) -> String {
-        if host == Self::CLIENT { "test".to_owned() } else { format!("n{host}") }
     }
 }
 

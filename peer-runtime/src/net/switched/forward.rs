@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
@@ -9,11 +10,11 @@ use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::joining::connect_from;
-use crate::api::options::Endpoint;
+use super::network::Network;
+use super::subnet::CLIENT;
 
 /// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the forwarding task.
-pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
+pub(super) fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;
     let _runtime = io_thread::handle().enter();
@@ -23,7 +24,7 @@ pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, A
         loop {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
-                    Ok((client, _)) => drop(connections.spawn(relay(client, from, to))),
+                    Ok((client, _)) => drop(connections.spawn(relay(client, Arc::clone(&network), to))),
                     // This process has run out of file descriptors. Stop listening, so that later clients are refused.
                     Err(_) => break,
                 },
@@ -36,9 +37,9 @@ pub(super) fn start(from: Endpoint, to: SocketAddr) -> io::Result<(SocketAddr, A
     Ok((address, task.abort_handle()))
 }
 
-async fn relay(mut client: TcpStream, from: Endpoint, to: SocketAddr) {
+async fn relay(mut client: TcpStream, network: Arc<Network>, to: SocketAddr) {
     let relayed = async {
-        let mut server = connect_from(Some(from), to).await?;
+        let mut server = network.connect(CLIENT, to).await?;
         server.set_nodelay(true).and(client.set_nodelay(true))?;
         tokio::io::copy_bidirectional(&mut client, &mut server).await
     };

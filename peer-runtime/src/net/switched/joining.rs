@@ -5,8 +5,7 @@ use std::net::SocketAddr;
 
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
-use socket2::{Domain, Type};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 
 use super::network::{Network, unblocked};
 use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartOptions};
@@ -41,7 +40,8 @@ pub(super) fn verify(options: &StartOptions) -> Result<(), Error> {
 /// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
 pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) -> Result<(), Error> {
     let Some(endpoint) = options.endpoint() else { return Ok(()) };
-    let network = Network::of(endpoint).ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
+    let network = Network::of(endpoint.network, endpoint.ip)
+        .ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
     let name = options.name.clone();
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
     request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
@@ -55,9 +55,6 @@ pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) ->
 /// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the I/O thread.
 pub(crate) async fn connect_from(endpoint: Option<Endpoint>, to: SocketAddr) -> io::Result<TcpStream> {
     let Some(endpoint) = endpoint else { return TcpStream::connect(to).await };
-    let network = Network::of(endpoint).ok_or(io::ErrorKind::NetworkUnreachable)?;
-    let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
-    let socket = std::net::TcpStream::from(unblocked(move || network.socket(endpoint.host(), arguments)).await?);
-    socket.set_nonblocking(true)?;
-    TcpSocket::from_std_stream(socket).connect(to).await
+    let network = Network::of(endpoint.network, endpoint.ip).ok_or(io::ErrorKind::NetworkUnreachable)?;
+    network.connect(endpoint.host(), to).await
 }

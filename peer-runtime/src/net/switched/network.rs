@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::net::{Ipv4Addr, Shutdown};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -11,22 +11,16 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::setting;
-use peer_node::diag::error::{Error, ErrorKind};
-use rand::RngExt;
-use rand::rand_core::UnwrapErr;
-use rand::rngs::SysRng;
 use rustix::io::Errno;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use socket2::{Domain, Type};
+use tokio::net::{TcpSocket, TcpStream};
 
-use super::protocol::{self, Request, SWITCH, Setup};
+use super::protocol::{self, Request, Setup};
 use super::rule::Hosts;
-use super::subnet::{NODES, Subnet};
-use crate::api::options::{Endpoint, StartOptions};
+use super::subnet::{CLIENT, NODES, Subnet};
 use crate::os;
-use crate::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
-use crate::process::launch;
 
 /// How long a switch may take to answer.
 const ANSWER: Duration = Duration::from_secs(30);
@@ -43,7 +37,8 @@ static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 #[derive(Debug)]
 pub(super) struct Network {
     pub(super) setup: Setup,
-    switch: Arc<Process>,
+    /// The pid of the switch.
+    switch: u32,
     socket: Mutex<UnixStream>,
     addresses: Mutex<Addresses>,
 }
@@ -62,31 +57,9 @@ pub(super) async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send 
 }
 
 impl Network {
-    /// Starts a network. If its switch exits unexpectedly, `on_lost` is called with the reason.
-    pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Self>, Error> {
-        let failed = |kind, what: String| Error::new(kind, "creating a network", what);
-        let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
-        os::network::redirect_process(has_network, mark_of, client_socket)
-            .map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
-        let seed = seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
-        let node = launch::request(&StartOptions::new())?;
-        let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };
-        let spawned = io_thread::run(client::spawn(request, None)).await;
-        let Spawned { process, stdin, console, .. } =
-            spawned.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())).map_err(broken)?;
-        // No cleanup is needed if a later step fails, because the switch exits when its socket closes.
-        let network = Self::register(seed, Arc::clone(&process), stdin.into()).map_err(broken)?;
-        let (network, set_up) = unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
-        if let Some((is_refused, problem)) = set_up.map_err(broken)? {
-            return Err(failed(if is_refused { ErrorKind::NotAvailable } else { ErrorKind::Io }, problem));
-        }
-        io_thread::spawn(watch(process, console, on_lost));
-        Ok(network)
-    }
-
     /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client may still have
     /// connections to the addresses of an earlier network.
-    fn register(seed: u64, switch: Arc<Process>, socket: UnixStream) -> io::Result<Arc<Self>> {
+    pub(super) fn register(seed: u64, switch: u32, socket: UnixStream) -> io::Result<Arc<Self>> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         socket.set_nonblocking(false)?;
         socket.set_read_timeout(Some(ANSWER))?;
@@ -103,14 +76,10 @@ impl Network {
         Ok(network)
     }
 
-    /// Returns the network that an endpoint belongs to, or `None` if that network has ended.
-    pub(super) fn of(endpoint: Endpoint) -> Option<Arc<Self>> {
-        let network = NETWORKS.lock().get(&Subnet::of(endpoint.ip)?)?.upgrade();
-        network.filter(|network| network.setup.id == endpoint.network)
-    }
-
-    pub(super) fn endpoint(&self, host: u8) -> Endpoint {
-        Endpoint { network: self.setup.id, ip: self.setup.subnet.ip(host) }
+    /// Returns the network with this id and address, or `None` if that network has ended.
+    pub(super) fn of(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
+        let network = NETWORKS.lock().get(&Subnet::of(ip)?)?.upgrade();
+        network.filter(|network| network.setup.id == id)
     }
 
     /// Reserves a free host number. Returns `None` if all host numbers are reserved.
@@ -146,13 +115,21 @@ impl Network {
     }
 
     /// Creates a socket in the namespace of `host`. `arguments` are the arguments of `socket(2)`.
-    pub(super) fn socket(&self, host: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
+    fn socket(&self, host: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
         self.exchange(&Request::Socket { host, arguments }, |socket| {
             Ok(match protocol::receive(socket)? {
                 Ok(()) => os::network::receive_socket(socket)?.ok_or_else(|| Errno::MFILE.into()),
                 Err(errno) => Err(io::Error::from_raw_os_error(errno)),
             })
         })?
+    }
+
+    /// Connects to `to` from `host`. Call it on the I/O thread.
+    pub(super) async fn connect(self: Arc<Self>, host: u8, to: SocketAddr) -> io::Result<TcpStream> {
+        let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
+        let socket = std::net::TcpStream::from(unblocked(move || self.socket(host, arguments)).await?);
+        socket.set_nonblocking(true)?;
+        TcpSocket::from_std_stream(socket).connect(to).await
     }
 
     /// Sends a request to the switch, and blocks until the answer arrives.
@@ -167,31 +144,19 @@ impl Network {
             // fails if the switch has already exited.
             let _ = socket.shutdown(Shutdown::Both);
             let what = if error.kind() == io::ErrorKind::WouldBlock { "does not answer" } else { "has ended" };
-            io::Error::other(format!("the switch of the network (os pid {}) {what}", self.switch.pid))
+            io::Error::other(format!("the switch of the network (os pid {}) {what}", self.switch))
         })
     }
 
-    /// Kills the switch. The keeper reaps it.
+    /// Frees the subnet. The caller kills the switch.
     pub(super) fn end(&self) {
         NETWORKS.lock().insert(self.setup.subnet, Weak::new());
-        self.switch.kill();
     }
 }
 
-fn seed() -> Result<u64, String> {
-    let chosen = setting::seed()?;
-    Ok(chosen.unwrap_or_else(|| UnwrapErr(SysRng).random()))
-}
-
-async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnOnce(String)) {
-    let reason = switch.ended().await;
-    if !switch.is_to_end() {
-        let mut output = [0; 1024];
-        let length = console.and_then(|console| rustix::io::read(console, &mut output).ok()).unwrap_or_default();
-        let output = String::from_utf8_lossy(&output[..length]);
-        let report = format!("the switch of the network (os pid {}) has ended: {reason}\n{output}", switch.pid);
-        on_lost(report.trim_end().to_owned());
-    }
+/// Lets all threads of this process reach the networks. Fails on a platform that has no networks.
+pub(super) fn redirect_process() -> io::Result<()> {
+    os::network::redirect_process(has_network, mark_of, client_socket)
 }
 
 fn mark_of(ip: Ipv4Addr) -> Option<u32> {
@@ -204,6 +169,6 @@ fn has_network() -> bool {
 }
 
 fn client_socket(ip: Ipv4Addr, arguments: [i32; 3]) -> io::Result<OwnedFd> {
-    let network = mark_of(ip).and_then(|network| Network::of(Endpoint { network, ip }));
-    network.ok_or(Errno::NETUNREACH)?.socket(Endpoint::CLIENT, arguments)
+    let network = mark_of(ip).and_then(|id| Network::of(id, ip));
+    network.ok_or(Errno::NETUNREACH)?.socket(CLIENT, arguments)
 }

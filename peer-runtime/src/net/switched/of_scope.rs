@@ -7,8 +7,8 @@ use peer_base::util::setting;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::joining;
-use super::network::Network;
 use super::session::Session;
+use super::start::start;
 use crate::api::options::{Endpoint, StartOptions};
 use crate::net::report::NetworkReport;
 use crate::os;
@@ -30,13 +30,13 @@ impl ScopeNetwork {
     /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
     /// returns that error.
     pub(crate) async fn require(&self, on_lost: impl FnOnce(String) + Send + 'static) {
-        let started = Network::start(on_lost).await;
-        *self.0.lock() = Some(started.map(Session::owning));
+        let started = start(on_lost).await;
+        *self.0.lock() = Some(started);
     }
 
     /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
     pub(crate) async fn create(&self, on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Session>, Error> {
-        let session = Session::owning(Network::start(on_lost).await?);
+        let session = start(on_lost).await?;
         let mut own = self.0.lock();
         let ready = match *own {
             None => install_filter(),

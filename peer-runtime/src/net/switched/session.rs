@@ -1,7 +1,7 @@
 //! One scope's use of a network: its endpoints, faults and forwarded ports. All of these are released when the scope
 //! ends.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,17 +14,19 @@ use tokio::task::AbortHandle;
 use super::network::{Network, unblocked};
 use super::protocol::{Hits, Request, Traffic};
 use super::rule::{Hosts, Rule};
-use super::subnet::NODES;
+use super::subnet::{CLIENT, NODES, host_name};
 use super::{forward, traffic};
 use crate::api::options::Endpoint;
+use crate::diag::caveat::Doubt;
 use crate::diag::fault_band::FaultBand;
 use crate::net::report::NetworkReport;
+use crate::process::client::Process;
 
 #[derive(Debug)]
 pub(crate) struct Session {
     network: Arc<Network>,
-    /// Whether this scope owns the network. If false, an enclosing group owns it.
-    is_owner: bool,
+    /// The switch, if this scope owns the network. Otherwise an enclosing group owns it.
+    switch: Option<Arc<Process>>,
     state: Mutex<SessionState>,
     /// The labels of this scope's nodes, keyed by host number.
     labels: Mutex<BTreeMap<u8, Arc<str>>>,
@@ -43,18 +45,17 @@ struct SessionState {
 }
 
 impl Session {
-    pub(super) fn owning(network: Arc<Network>) -> Arc<Self> {
-        Arc::new(Self { network, is_owner: true, state: Mutex::default(), labels: Mutex::default() })
+    pub(super) fn new(network: Arc<Network>, switch: Option<Arc<Process>>) -> Arc<Self> {
+        Arc::new(Self { network, switch, state: Mutex::default(), labels: Mutex::default() })
     }
 
     /// Creates a session on the same network for a nested scope.
     pub(super) fn inner(&self) -> Arc<Self> {
-        Arc::new(Self {
-            network: Arc::clone(&self.network),
-            is_owner: false,
-            state: Mutex::default(),
-            labels: Mutex::default(),
-        })
+        Self::new(Arc::clone(&self.network), None)
+    }
+
+    fn endpoint(&self, host: u8) -> Endpoint {
+        Endpoint { network: self.network.setup.id, ip: self.network.setup.subnet.ip(host) }
     }
 
     pub(crate) fn seed(&self) -> u64 {
@@ -62,7 +63,7 @@ impl Session {
     }
 
     pub(crate) fn client(&self) -> Endpoint {
-        self.network.endpoint(Endpoint::CLIENT)
+        self.endpoint(CLIENT)
     }
 
     pub(crate) fn reserve(&self) -> Result<Endpoint, Error> {
@@ -75,7 +76,7 @@ impl Session {
             .hint("let several peers share one address: pass the same endpoint to their option `network`")
         })?;
         self.state.lock().hosts.insert(host);
-        Ok(self.network.endpoint(host))
+        Ok(self.endpoint(host))
     }
 
     /// Sets the label under which reports show an endpoint. If several nodes share the endpoint, the first label is
@@ -88,7 +89,7 @@ impl Session {
 
     /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
     pub(crate) fn shown(&self, host: u8) -> String {
-        self.labels.lock().get(&host).map_or_else(|| Endpoint::name_of(host), ToString::to_string)
+        self.labels.lock().get(&host).map_or_else(|| host_name(host), ToString::to_string)
     }
 
     /// Runs `change` with the state locked, so that the switch and the state are updated together. Fails if the scope
@@ -148,9 +149,9 @@ impl Session {
     }
 
     pub(crate) async fn forward(self: &Arc<Self>, to: SocketAddr) -> Result<SocketAddr, Error> {
-        let client = self.client();
+        let network = Arc::clone(&self.network);
         let forward = move |_: &Network, state: &mut SessionState| {
-            let (address, task) = forward::start(client, to)?;
+            let (address, task) = forward::start(network, to)?;
             state.forwards.push(task);
             Ok(address)
         };
@@ -163,11 +164,11 @@ impl Session {
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
         let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
         let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
-        let mut report = NetworkReport { doubts: traffic::doubts(&traffic, &idle), ..NetworkReport::default() };
+        let mut report = NetworkReport { doubts: doubts(&traffic, &idle), ..NetworkReport::default() };
         if has_failed {
             let shown = |host| self.shown(host);
-            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.is_owner, &shown));
-            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX, &Endpoint::name_of).into_bytes()));
+            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.switch.is_some(), &shown));
+            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX, &host_name).into_bytes()));
             report.files.push(("network.pcapng", self.network.ask(&Request::Capture)?));
         }
         Ok(report)
@@ -187,8 +188,10 @@ impl Session {
         let mut state = self.state.lock();
         state.forwards.drain(..).for_each(|task| io_thread::abort(&task));
         self.network.give_back(&std::mem::take(&mut state.hosts));
-        if self.is_owner {
+        if let Some(switch) = &self.switch {
             self.network.end();
+            // The keeper reaps the switch.
+            switch.kill();
         }
     }
 }
@@ -203,4 +206,14 @@ impl SessionState {
         }
         Ok(())
     }
+}
+
+/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the faults that matched
+/// no frame.
+fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
+    let mut seen = HashSet::new();
+    let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
+    let frames = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
+    let overload = Doubt::Overload { frames, are_buffers_full: !traffic.unread.is_empty() };
+    idle.chain((frames > 0).then_some(overload)).collect()
 }

@@ -6,10 +6,15 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::options::Endpoint;
+/// The host number of the test process. A host number is the last byte of an IP address.
+pub(crate) const CLIENT: u8 = 254;
 
 /// The range of host numbers that nodes can have.
-pub(crate) const NODES: Range<u8> = 1..Endpoint::CLIENT;
+pub(crate) const NODES: Range<u8> = 1..CLIENT;
+
+pub(crate) fn host_name(host: u8) -> String {
+    if host == CLIENT { "test".to_owned() } else { format!("n{host}") }
+}
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a real host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

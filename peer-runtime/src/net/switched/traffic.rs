@@ -1,10 +1,8 @@
 //! Formats a network's traffic statistics for reports.
 
-use std::collections::HashSet;
 use std::fmt::Display;
 
 use super::protocol::{Counts, Setup, Traffic};
-use crate::diag::caveat::Doubt;
 
 /// The name of the bundle file that lists the traffic of all host pairs.
 pub(super) const FILE: &str = "network.txt";
@@ -13,16 +11,6 @@ const PAIRS: usize = 30;
 
 /// A function that returns the display name of a host.
 type Shown<'a> = &'a dyn Fn(u8) -> String;
-
-/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the faults that matched
-/// no frame.
-pub(super) fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
-    let mut seen = HashSet::new();
-    let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
-    let frames = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
-    let overload = Doubt::Overload { frames, are_buffers_full: !traffic.unread.is_empty() };
-    idle.chain((frames > 0).then_some(overload)).collect()
-}
 
 pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool, shown: Shown<'_>) -> String {
     let since = if is_own { "" } else { " since its group began" };

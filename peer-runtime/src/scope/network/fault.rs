@@ -7,6 +7,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use crate::api::options::Endpoint;
 use crate::net::switched::rule::{Hosts, Rule};
 use crate::net::switched::session::Session;
+use crate::net::switched::subnet::host_name;
 use crate::scope::handle::Scope;
 
 /// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
@@ -70,7 +71,7 @@ impl Operation {
             for (name, endpoint) in side {
                 let host = self.endpoint(name, *endpoint)?.host();
                 if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
-                    return Err(self.invalid(format!("{name} ({}) is on two sides", Endpoint::name_of(host))));
+                    return Err(self.invalid(format!("{name} ({}) is on two sides", host_name(host))));
                 }
                 hosts.insert(host);
             }

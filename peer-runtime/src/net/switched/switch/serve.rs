@@ -13,10 +13,9 @@ use rustix::io::Errno;
 
 use super::forwarder::{Forwarder, PROBES};
 use super::frame;
-use crate::api::options::Endpoint;
 use crate::net::switched::protocol::{self, Request, SWITCH, Setup, Traffic};
 use crate::net::switched::rule::{Hosts, Rule};
-use crate::net::switched::subnet::NODES;
+use crate::net::switched::subnet::{CLIENT, NODES, host_name};
 use crate::os::{self, network::Fabric};
 
 /// How many frames of one host are read before the next host has its turn.
@@ -70,18 +69,18 @@ fn transmit(fabric: &Fabric) -> impl FnMut(u8, &[u8]) -> bool {
 
 impl Switch {
     fn new(setup: Setup) -> io::Result<Self> {
-        let line = |host| format!("{} {}\n", setup.subnet.ip(host), Endpoint::name_of(host));
-        let fabric = Fabric::new(&NODES.chain([Endpoint::CLIENT]).map(line).collect::<String>(), frame::MAC)?;
+        let line = |host| format!("{} {}\n", setup.subnet.ip(host), host_name(host));
+        let fabric = Fabric::new(&NODES.chain([CLIENT]).map(line).collect::<String>(), frame::MAC)?;
         let (forwarder, buffer) = (Forwarder::new(setup.subnet, setup.seed), vec![0; frame::LONGEST]);
         let (with_small_frames, with_unreadable_batches, unread) = Default::default();
         let mut switch = Self { setup, fabric, forwarder, with_small_frames, with_unreadable_batches, unread, buffer };
-        switch.add_hosts([Endpoint::CLIENT]).map(|()| switch)
+        switch.add_hosts([CLIENT]).map(|()| switch)
     }
 
     fn add_hosts(&mut self, hosts: impl IntoIterator<Item = u8>) -> io::Result<()> {
         for host in hosts {
             if !self.forwarder.hosts.contains(&host) {
-                self.fabric.add(self.setup.subnet.ip(host), &Endpoint::name_of(host))?;
+                self.fabric.add(self.setup.subnet.ip(host), &host_name(host))?;
                 self.forwarder.hosts.insert(host);
             }
         }
