@@ -4,10 +4,8 @@ mod addresses;
 mod children;
 #[cfg(feature = "test")]
 pub(crate) mod limits;
-pub(crate) mod open_files;
 pub(crate) mod process_tag;
 mod search;
-pub(crate) mod secure_dir;
 #[cfg(feature = "harness")]
 mod terminate;
 

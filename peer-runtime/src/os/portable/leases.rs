@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::os::unix::secure_dir;
+use crate::os::secure_dir;
 
 #[derive(Debug)]
 pub(crate) struct NameLease {

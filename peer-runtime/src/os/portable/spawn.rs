@@ -13,8 +13,9 @@ use rustix::net::RecvFlags;
 use rustix::{process, stdio};
 
 use super::orphans;
+use crate::os::open_files;
 use crate::os::processes;
-use crate::os::unix::{SpawnPlan, Step, open_files};
+use crate::os::unix::{SpawnPlan, Step};
 use crate::os::{Start, exit_now, reset_signals};
 
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;

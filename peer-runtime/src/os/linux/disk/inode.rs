@@ -17,8 +17,8 @@ use rustix::fs::{Advice, AtFlags, CWD, Mode, OFlags, RawDir, XattrFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
+use crate::os::open_files;
 use crate::os::procfs::Proc;
-use crate::os::unix::open_files;
 
 /// The lowest descriptor number for inode handles. Lower numbers are left to the test, because `select` works only with
 /// numbers below 1024.

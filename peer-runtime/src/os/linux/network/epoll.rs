@@ -12,8 +12,8 @@ use rustix::io::{dup2, fcntl_dupfd_cloexec};
 use socket2::Socket;
 
 use super::passing::copy_descriptor;
+use crate::os::open_files;
 use crate::os::procfs::Proc;
-use crate::os::unix::open_files;
 
 #[derive(Clone, Copy)]
 pub(super) struct Registration {

@@ -16,8 +16,8 @@ use super::mounts;
 use super::move_socket::{option, set_option};
 use super::netlink::Netlink;
 use super::refusal::{of_id_map, of_namespaces};
+use crate::os::open_files;
 use crate::os::procfs::{Proc, TcpRow, TcpState, set_sysctl};
-use crate::os::unix::open_files;
 
 const LOOPBACK: u32 = 1;
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every

@@ -6,8 +6,9 @@
 
 use std::os::fd::RawFd;
 
-use peer_base::util::mutex::Mutex;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::util::mutex::Mutex;
 
 /// The limit is kept at this multiple of the descriptors in use. The rest is for the test's own files and sockets.
 const ROOM: u64 = 4;
@@ -16,7 +17,7 @@ const ROOM: u64 = 4;
 const SAMPLE: usize = 16;
 
 /// A limit that is high enough for any keeper.
-pub(crate) const PLENTY: u64 = 1 << 20;
+pub const PLENTY: u64 = 1 << 20;
 
 static SOFT: Mutex<Soft> = Mutex::new(Soft { chosen: 0, known: 0 });
 
@@ -57,27 +58,27 @@ fn limits() -> (u64, u64) {
 
 /// Sets the soft limit, at most to the hard limit, and returns whether that succeeded. It makes only system calls, so a
 /// child may call it before `execve`.
-pub(in crate::os) fn set(soft: u64) -> bool {
+pub fn set(soft: u64) -> bool {
     let maximum = getrlimit(Resource::Nofile).maximum;
     let current = Some(soft.min(maximum.unwrap_or(u64::MAX))).filter(|soft| *soft != u64::MAX);
     setrlimit(Resource::Nofile, Rlimit { current, maximum }).is_ok()
 }
 
 /// Records the limit that this process starts with. Call it before `main`.
-pub(crate) fn record() {
+pub fn record() {
     let (current, _) = limits();
     *SOFT.lock() = Soft { chosen: current, known: current };
 }
 
 /// Returns the limit that this process would have if this module had never raised it.
-pub(crate) fn chosen() -> u64 {
+pub fn chosen() -> u64 {
     let soft = SOFT.lock();
     soft.chosen(limits().0)
 }
 
 /// Raises the limit if a quarter of it is in use, unless the user's code has set it. Call it before opening descriptors
 /// whose number grows with the number of tests, peers or ports.
-pub(crate) fn make_room() {
+pub fn make_room() {
     let mut soft = SOFT.lock();
     let limits @ (current, _) = limits();
     // The kernel assigns the lowest free number, so a high number in use shows that many descriptors are open.
@@ -87,7 +88,7 @@ pub(crate) fn make_room() {
 }
 
 /// Raises the limit to at least `wanted`, or as far as the system allows.
-pub(crate) fn raise_to(wanted: u64) {
+pub fn raise_to(wanted: u64) {
     let mut soft = SOFT.lock();
     let limits @ (current, _) = limits();
     if current < wanted {

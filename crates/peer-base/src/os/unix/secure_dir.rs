@@ -6,14 +6,14 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
 
 /// All rights for the user, none for others.
-pub(crate) const MODE: u32 = 0o700;
+pub const MODE: u32 = 0o700;
 
-pub(crate) fn create(path: &Path) -> io::Result<()> {
+pub fn create(path: &Path) -> io::Result<()> {
     DirBuilder::new().mode(MODE).create(path)
 }
 
 /// Creates a private directory, or accepts an existing directory if only this user can access it.
-pub(crate) fn create_or_open(path: &Path) -> io::Result<()> {
+pub fn create_or_open(path: &Path) -> io::Result<()> {
     match create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_secure(path) => Ok(()),
         created => created,
@@ -21,12 +21,12 @@ pub(crate) fn create_or_open(path: &Path) -> io::Result<()> {
 }
 
 /// Whether `path` is a directory, not a link, that belongs to this user and that others cannot enter.
-pub(crate) fn is_secure(path: &Path) -> bool {
+pub fn is_secure(path: &Path) -> bool {
     is_own(path) && fs::metadata(path).is_ok_and(|found| found.mode() & 0o077 == 0)
 }
 
 /// Whether `path` is a directory, not a link, that belongs to this user.
-pub(crate) fn is_own(path: &Path) -> bool {
+pub fn is_own(path: &Path) -> bool {
     let own = rustix::process::geteuid().as_raw();
     fs::symlink_metadata(path).is_ok_and(|found| found.is_dir() && found.uid() == own)
 }
@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn only_a_directory_of_this_user_alone_is_private() {
-        let folder = std::env::temp_dir().join(peer_base::util::name::random_name("peer-private"));
+        let folder = std::env::temp_dir().join(crate::util::name::random_name("peer-private"));
         let own = folder.join("own");
         create(&folder).unwrap();
         create_or_open(&own).unwrap();
