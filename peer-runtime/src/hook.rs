@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::sync::Arc;
 
+use peer_keeper::wire::KEEPER;
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::{Mailboxes, Message};
 use peer_node::diag::error::Error;
@@ -12,8 +13,7 @@ use peer_node::protocol::registry;
 
 #[cfg(feature = "test")]
 use crate::harness;
-use crate::process::{client, host, keeper};
-use crate::protocol::wire::keeper::KEEPER;
+use crate::process::{client, host};
 use crate::{disk, net, os, scope};
 
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
@@ -25,7 +25,7 @@ impl Extension for Runtime {
     fn before_main(&self, start: &os::Start, args: &[OsString]) -> bool {
         os::open_files::record();
         if args.len() == 2 && args[1] == KEEPER {
-            keeper::serve(start, disk::prepare_interception);
+            peer_keeper::serve(start, disk::prepare_interception);
         }
         host::serve_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]

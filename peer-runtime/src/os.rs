@@ -1,10 +1,11 @@
 //! The operating-system layer of this crate. All unsafe code, and all code that needs more than POSIX, is in this
 //! module.
 //!
-//! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
+//! It extends the modules `os` of `peer-base` and `peer-keeper`, and has the same two back ends, `linux` and `portable`.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 pub(crate) use peer_base::os::*;
+pub(crate) use peer_keeper::os::*;
 
 #[cfg(feature = "test")]
 pub(crate) mod functions;
@@ -22,4 +23,3 @@ mod portable;
 pub(crate) use portable::*;
 
 pub(crate) mod thread;
-pub(crate) mod tree;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use peer_base::diag::node_id::NodeId;
+use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;
 
 use crate::api::options::StartOptions;
@@ -36,6 +37,6 @@ pub(crate) async fn spawn<F>(
     match *device {}
 }
 
-pub(crate) fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
+pub(crate) fn prepare_interception(_: &[u8]) -> io::Result<Interception> {
     Err(io::ErrorKind::Unsupported.into())
 }

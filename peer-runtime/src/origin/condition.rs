@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH};
+use peer_keeper::wire::{Condition, Look};
 use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::incarnation::Incarnation;
@@ -11,7 +12,6 @@ use super::kind::PeerKind;
 use crate::api::options::Connection;
 use crate::diag::caveat::Doubt;
 use crate::os;
-use crate::protocol::wire::keeper::{Condition, Look};
 
 /// Interval between two checks of a process that seems to be exiting. Polling is needed because no event reports that a
 /// signal handler has returned.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use peer_base::util::sanitize;
 use peer_base::util::timeouts::{Deadline, GONE};
+use peer_keeper::wire::LeakedProcess;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::incident::Incident;
 use crate::diag::leak::Leak;
-use crate::protocol::wire::keeper::LeakedProcess;
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their own, so they are not
 /// leaks.

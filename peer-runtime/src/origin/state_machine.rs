@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::KILLED;
+use peer_keeper::wire::{Condition, Look};
 
 use crate::api::ending::{self, Ending, Requests, StopRequest};
 use crate::api::options::Signal;
 use crate::diag::caveat::Escalation;
-use crate::protocol::wire::keeper::{Condition, Look};
 
 /// Delay between a stop request or SIGKILL and the first check of a process that has not exited yet.
 const FIRST_CHECK: Duration = Duration::from_millis(500);

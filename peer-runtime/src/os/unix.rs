@@ -1,10 +1,8 @@
 //! The code that the Linux back end and the portable back end share.
 
 mod addresses;
-mod children;
 #[cfg(feature = "test")]
 pub(crate) mod limits;
-pub(crate) mod process_tag;
 mod search;
 #[cfg(feature = "harness")]
 mod terminate;
@@ -12,7 +10,6 @@ mod terminate;
 pub(crate) use addresses::addresses;
 #[cfg(hosts)]
 pub(crate) use addresses::interfaces;
-pub(crate) use children::{Exit, Interceptor, SpawnPlan, Step, next_ended};
 pub(crate) use search::contains;
 #[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

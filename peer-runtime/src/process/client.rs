@@ -6,9 +6,8 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
+use peer_keeper::wire::Spawn;
 use tokio::sync::Semaphore;
-
-use crate::protocol::wire::keeper::Spawn;
 
 mod descriptors;
 mod handle;

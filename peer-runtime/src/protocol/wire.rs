@@ -1,10 +1,9 @@
-//! Message formats: the messages to keepers and relays, the responses to HTTP readiness checks, and an older variant of
+//! Message formats: the messages to relays, the responses to HTTP readiness checks, and an older variant of
 //! the node protocol. This code does no I/O.
 
 pub(crate) mod first_edition;
 pub(crate) mod greetings;
 pub(crate) mod http;
-pub(crate) mod keeper;
 #[cfg(test)]
 mod pinned;
 #[cfg(hosts)]

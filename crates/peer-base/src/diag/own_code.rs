@@ -7,11 +7,12 @@
 ///
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
 /// are the same.
-const CRATES: [(&str, &[&str]); 6] = [
+const CRATES: [(&str, &[&str]); 7] = [
     ("peer_base", &["diag", "os", "util"]),
     ("peer_etf", &[]),
     ("peer_history", &[]),
     ("peer_inspect", &[]),
+    ("peer_keeper", &[]),
     ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
     ("peer_runtime", &[]),
 ];

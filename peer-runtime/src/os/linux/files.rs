@@ -1,18 +1,15 @@
-//! Lists the descriptors of other processes, and defines flags for descriptors that are passed between processes.
+//! Lists the descriptors of other processes, and defines the flags for opening a working directory.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 
 use rustix::fs::OFlags;
-use rustix::net::RecvFlags;
 
 use crate::os::procfs::Proc;
 
 /// The flags for opening a directory only to change into it. They require no read permission.
 pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
-/// Children do not inherit descriptors that are received with this flag.
-pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::CMSG_CLOEXEC;
 
 /// Lists the descriptors that a process has open for writing. Each entry has the descriptor number, the file's path,
 /// and a `/proc` path that still works after the file is deleted.

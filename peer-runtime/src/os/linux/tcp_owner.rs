@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 
 use socket2::SockRef;
 
-use super::orphans::listed_children;
+use crate::os::listed_children;
 use crate::os::procfs::Proc;
 
 /// Whether the other end of `socket` belongs to the process `pid` or to one of its descendants.

@@ -6,10 +6,6 @@ use std::path::PathBuf;
 
 // Queries for information that callers can do without. These stubs return an empty or default value.
 
-pub(crate) fn listed_children(_: u32) -> Option<Vec<u32>> {
-    None
-}
-
 #[cfg(feature = "test")]
 pub(crate) fn read_limits(_: &[u32]) -> Vec<crate::os::limits::Limits> {
     Vec::new()

@@ -7,10 +7,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::UnixStream;
 
 use peer_base::util::name;
+use peer_keeper::wire::DESCRIPTORS;
 
 use super::request::{Output, SpawnRequest, Stdin, not_entered};
 use crate::os;
-use crate::protocol::wire::keeper::DESCRIPTORS;
 
 /// The origin's ends of a process's pipes: standard input, frames, and console output.
 type Ends = (OwnedFd, Option<OwnedFd>, Option<OwnedFd>);

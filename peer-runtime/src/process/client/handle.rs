@@ -15,6 +15,7 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
 use peer_inspect::{CrashWatch, Tracing};
+use peer_keeper::wire::{Condition, CrashedChild, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
@@ -23,7 +24,6 @@ use crate::api::peer_ip::HostAddress;
 use crate::os;
 use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
-use crate::protocol::wire::keeper::{Condition, CrashedChild, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.
 const EXAMINED: Duration = Duration::from_secs(2);

@@ -15,6 +15,7 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_base::util::threads;
+use peer_keeper::wire::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
 use peer_node::protocol::wire::frame::Stream;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
@@ -29,7 +30,6 @@ use crate::diag::boot::shortage;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
 use crate::os::{self, loader, processes};
-use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
 
 /// The test runners that leave their test processes running when the runner is killed.
 const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];

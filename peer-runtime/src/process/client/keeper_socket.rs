@@ -7,6 +7,7 @@ use std::os::fd::{AsFd, OwnedFd};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, KEEPER_ANSWER, KILLED};
+use peer_keeper::wire::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
 use peer_node::protocol::wire::frame::{Item, Stream};
 use peer_node::protocol::wire::message;
 use rustix::io::Errno;
@@ -20,7 +21,6 @@ use super::handle::ProcessKeeper;
 use crate::os;
 use crate::os::ProcessHandle;
 use crate::os::process_tag::ProcessTag;
-use crate::protocol::wire::keeper::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
 
 impl ProcessKeeper for KeeperSocket {
     fn request(&self, tag: ProcessTag, request: ProcessRequest) {

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use peer_base::util::name;
 use peer_base::util::timeouts::Deadline;
+use peer_keeper::wire::{Spawn, SpawnFailure, Step};
 
 use crate::api::options::EnvValue;
 use crate::os;
 use crate::os::loader;
 use crate::os::process_tag::ProcessTag;
 use crate::os::{processes, valgrind};
-use crate::protocol::wire::keeper::{Spawn, SpawnFailure, Step};
 
 /// The initial and the maximum delay before retrying to execute a file that is open for writing. The delay doubles
 /// after each attempt.

@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use std::net::IpAddr;
 
 use peer_base::diag::crash_report::CrashReport;
+use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use serde::{Deserialize, Serialize};
 
-use super::keeper::{ProcessEvent, ProcessRequest};
 use crate::util::files::{FetchedFile, Placed};
 
 /// The argument that makes a process a relay.

@@ -13,6 +13,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
+use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use peer_node::api::ip;
 use peer_node::protocol::link::reader::Reader;
 use peer_node::protocol::wire::frame::Stream;
@@ -32,7 +33,6 @@ use crate::os::open_files;
 use crate::os::process_tag::ProcessTag;
 use crate::process::client::{Output, Process, ProcessKeeper, SpawnRequest, Spawned, Stdin};
 use crate::process::launch::{self, PLACEMENT};
-use crate::protocol::wire::keeper::{ProcessEvent, ProcessRequest};
 use crate::protocol::wire::relay::{FarSpawn, FarSpawnFailure, FromRelay, Pipe, PipeId, RelayHello, ToRelay};
 use crate::util::files::{self, CopiedFile, FetchedFile, Placed};
 

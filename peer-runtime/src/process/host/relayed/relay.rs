@@ -12,6 +12,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
+use peer_keeper::wire::{Exit, ProcessEvent, ProcessRequest};
 use peer_node::protocol::link::reader::Reader;
 use peer_node::protocol::wire::frame::Stream;
 use peer_node::protocol::wire::{MAGIC, PROTOCOL};
@@ -30,7 +31,6 @@ use crate::os;
 use crate::os::loader::{self, LIBRARY_PATH, PORTABLE};
 use crate::os::secure_dir;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
-use crate::protocol::wire::keeper::{Exit, ProcessEvent, ProcessRequest};
 use crate::protocol::wire::relay::{
     FarSpawn, FarSpawnFailure, FromRelay, LIMIT, PORTABLE_RELAY, PROBE, Pipe, PipeId, RELAY, RelayHello, ToRelay,
 };

@@ -15,9 +15,7 @@ use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
-use crate::protocol::wire::keeper::{
-    CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step,
-};
+use crate::wire::{CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
 

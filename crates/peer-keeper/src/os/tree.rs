@@ -7,8 +7,8 @@ mod search;
 #[cfg(linux_backend)]
 mod tests;
 
-pub(crate) use kill::{KEEPER, LeakedProcess, SubtreeKill};
+pub use kill::{KEEPER, LeakedProcess, SubtreeKill};
 pub(crate) use member::signal;
-pub(crate) use search::{Found, Roots, Search};
+pub use search::{Found, Roots, Search};
 
 pub(crate) use crate::os::processes::{Seen, pid};

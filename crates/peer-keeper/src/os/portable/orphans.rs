@@ -8,8 +8,8 @@ use std::{env, io, thread};
 use peer_base::util::timeouts::STOP_POLL;
 use rustix::process::{Signal, kill_process_group};
 
+use crate::os::process_tag::{self, ProcessTag};
 use crate::os::processes::{self, Seen};
-use crate::os::unix::process_tag::{self, ProcessTag};
 
 /// The environment variable that lists the tags of all peers among a process's ancestors, each followed by a comma.
 /// There can be several tags, since a peer may start peers of its own.
@@ -109,22 +109,25 @@ fn tags(pid: u32) -> Vec<ProcessTag> {
     String::from_utf8_lossy(value.unwrap_or_default()).split(',').filter_map(|tag| tag.parse().ok()).collect()
 }
 
+pub fn listed_children(_: u32) -> Option<Vec<u32>> {
+    None
+}
+
 pub(crate) fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
     tags(pid).iter().any(|tag| wanted.contains(tag))
 }
 
-pub(crate) fn new_tag(number: u64) -> ProcessTag {
+pub fn new_tag(number: u64) -> ProcessTag {
     process_tag::make(number, None)
 }
 
-#[cfg(feature = "test")]
-pub(crate) fn is_below_a_peer() -> bool {
+pub fn is_below_a_peer() -> bool {
     env::var_os(TAGS).is_some()
 }
 
 /// Kills the process group of a peer whose keeper is lost. A search by tag would miss a server that overwrites its
 /// environment.
-pub(crate) fn kill_unkept(peer: u32) {
+pub fn kill_unkept(peer: u32) {
     // Fails if the group is empty.
     let _ = processes::pid(peer).map(|group| kill_process_group(group, Signal::KILL));
 }

@@ -7,18 +7,16 @@ use std::os::fd::{AsFd, AsRawFd, BorrowedFd, IntoRawFd, RawFd};
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::{fs, ptr};
 
-use rustix::fs::OFlags;
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::net::RecvFlags;
 use rustix::{process, stdio};
 
 use super::orphans;
+use crate::os::children::{SpawnPlan, Step};
 use crate::os::open_files;
 use crate::os::processes;
-use crate::os::unix::{SpawnPlan, Step};
 use crate::os::{Start, exit_now, reset_signals};
 
-pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::RDONLY;
 /// Received descriptors need no close-on-exec flag, since [`spawn`] closes all other descriptors in the child anyway.
 pub(crate) const RECEIVE_PRIVATELY: RecvFlags = RecvFlags::empty();
 

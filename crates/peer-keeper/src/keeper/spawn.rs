@@ -7,7 +7,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::os::{self, Interceptor, NameLease, SignalFd, SpawnPlan};
-use crate::protocol::wire::keeper::{DESCRIPTORS, Spawn, SpawnFailure, Step};
+use crate::wire::{DESCRIPTORS, Spawn, SpawnFailure, Step};
 
 /// The search path for a process without `PATH`, as in the C library.
 const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";

@@ -23,26 +23,26 @@ const AWAITED: usize = 16;
 const REPORTED: usize = 200;
 
 /// The argument that makes a process a keeper.
-pub(crate) const KEEPER: &str = "--peer-keeper=1";
+pub const KEEPER: &str = "--peer-keeper=1";
 
 type Key = (u32, u64);
 
 /// A descendant of a peer that was still running after the peer exited, and that the keeper therefore killed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LeakedProcess {
-    pub(crate) pid: u32,
-    pub(crate) command: String,
+pub struct LeakedProcess {
+    pub pid: u32,
+    pub command: String,
     /// Whether the process was still in the peer's process group.
-    pub(crate) in_group: bool,
+    pub in_group: bool,
     /// The pids and command lines of the process's ancestors that also outlived the peer, nearest first.
-    pub(crate) ancestors: Vec<(u32, String)>,
+    pub ancestors: Vec<(u32, String)>,
     /// Whether the process survived SIGKILL.
-    pub(crate) alive: bool,
+    pub alive: bool,
 }
 
 /// Ends a subtree of processes in steps. Each step searches for the processes again.
 #[derive(Debug)]
-pub(crate) struct SubtreeKill {
+pub struct SubtreeKill {
     found: HashSet<Key>,
     /// The killed processes. The value is `None` for a process that does not count as leaked. If the peer started peers
     /// of its own, that applies to the peer's own keeper and to that keeper's descendants, because they would have
@@ -56,7 +56,7 @@ pub(crate) struct SubtreeKill {
 }
 
 impl SubtreeKill {
-    pub(crate) fn new(group: Option<u32>) -> Self {
+    pub fn new(group: Option<u32>) -> Self {
         let deadline = Deadline::after(KILLED);
         Self { found: HashSet::new(), killed: HashMap::new(), group, deadline, growing: false }
     }
@@ -135,7 +135,7 @@ impl SubtreeKill {
     }
 
     /// Repeats [`step`](Self::step) until no process is found, or only processes that cannot be killed.
-    pub(crate) fn finish(&mut self, mut find: impl FnMut() -> Vec<Found>) {
+    pub fn finish(&mut self, mut find: impl FnMut() -> Vec<Found>) {
         loop {
             let found = self.step(&mut find);
             if found.is_empty() || self.is_overdue() {
@@ -151,7 +151,7 @@ impl SubtreeKill {
     }
 
     /// The killed processes, oldest first.
-    pub(crate) fn leaked(self) -> Vec<LeakedProcess> {
+    pub fn leaked(self) -> Vec<LeakedProcess> {
         let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
         let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();

@@ -9,7 +9,7 @@
 //! than any limit that people usually set.
 
 /// A number that identifies a peer and all its descendants.
-pub(crate) type ProcessTag = u64;
+pub type ProcessTag = u64;
 
 /// Every tag divided by `DIVISOR` leaves `REMAINDER`.
 const DIVISOR: ProcessTag = 1009;
@@ -19,7 +19,7 @@ const REMAINDER: ProcessTag = 312;
 const FEWEST: ProcessTag = 10_000;
 
 /// Tags above this value come from a range so large that they can be treated as unique on this machine.
-pub(crate) const UNIQUE: ProcessTag = 1 << 32;
+pub const UNIQUE: ProcessTag = 1 << 32;
 
 /// The exclusive upper bound of all tags.
 const END: ProcessTag = ProcessTag::MAX >> 2;
@@ -33,7 +33,7 @@ pub(crate) fn make(number: u64, hard: Option<ProcessTag>) -> ProcessTag {
 }
 
 /// Whether the soft limit `soft` is a tag, given that the hard limit is `hard`.
-#[cfg(any(test, all(feature = "test", linux_backend)))]
+#[cfg(any(test, linux_backend))]
 pub(crate) fn is_tag(soft: Option<ProcessTag>, hard: Option<ProcessTag>) -> bool {
     soft.is_some_and(|soft| soft % DIVISOR == REMAINDER && hard.map_or(soft > UNIQUE, |hard| soft < hard))
 }

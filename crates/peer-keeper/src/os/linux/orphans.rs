@@ -6,9 +6,9 @@ use std::io;
 
 use rustix::process::{Resource, getpid, getrlimit, set_child_subreaper};
 
+use crate::os::process_tag::{self, ProcessTag};
 use crate::os::processes::{self, Seen};
 use crate::os::procfs::Proc;
-use crate::os::unix::process_tag::{self, ProcessTag};
 
 /// The orphaned processes that descend from peers.
 pub(crate) struct Orphans {
@@ -51,7 +51,7 @@ impl Orphans {
 
 /// Lists the children of all threads of `parent`. Returns `None` if `parent` is gone, or if the kernel does not list
 /// children.
-pub(crate) fn listed_children(parent: u32) -> Option<Vec<u32>> {
+pub fn listed_children(parent: u32) -> Option<Vec<u32>> {
     let lists: Vec<_> = Proc::Id(parent).threads().filter_map(|tid| Proc::Task(parent, tid).children().ok()).collect();
     (!lists.is_empty()).then(|| lists.concat())
 }
@@ -67,16 +67,15 @@ pub(crate) fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
 }
 
 /// Makes a tag from a random number.
-pub(crate) fn new_tag(number: u64) -> ProcessTag {
+pub fn new_tag(number: u64) -> ProcessTag {
     process_tag::make(number, getrlimit(Resource::Locks).maximum)
 }
 
 /// Whether this process descends from a peer, which is the case if it has a tag.
-#[cfg(feature = "test")]
-pub(crate) fn is_below_a_peer() -> bool {
+pub fn is_below_a_peer() -> bool {
     let limit = getrlimit(Resource::Locks);
     process_tag::is_tag(limit.current, limit.maximum)
 }
 
 /// Kills a peer whose keeper is lost. Does nothing in this back end, since the kernel has already killed the peer.
-pub(crate) fn kill_unkept(_: u32) {}
+pub fn kill_unkept(_: u32) {}

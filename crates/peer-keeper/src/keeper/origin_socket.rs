@@ -12,7 +12,7 @@ use rustix::net::{RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, ReturnFl
 use serde::Serialize;
 
 use crate::os;
-use crate::protocol::wire::keeper::{DESCRIPTORS, LIMIT, ToKeeper};
+use crate::wire::{DESCRIPTORS, LIMIT, ToKeeper};
 
 /// The descriptors that came with a request; `None` if this process had reached its limit of open files.
 pub(super) type Descriptors = Option<[OwnedFd; DESCRIPTORS]>;

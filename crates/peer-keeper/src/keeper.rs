@@ -14,7 +14,7 @@ use rustix::process::Signal;
 
 use crate::os::tree;
 use crate::os::{self, Interceptor, Orphans, ProcessHandle, Start};
-use crate::protocol::wire::keeper::{FromKeeper, ProcessRequest, ToKeeper};
+use crate::wire::{FromKeeper, ProcessRequest, ToKeeper};
 
 mod origin_socket;
 mod spawn;
@@ -36,7 +36,7 @@ const FIRST_FREE: u32 = 3;
 const MOST_URGENT: i32 = -20;
 
 /// Runs the keeper. It serves the origin over the socket on standard input, and exits when the origin exits.
-pub(crate) fn serve(start: &Start, interceptor: Interceptor) -> ! {
+pub fn serve(start: &Start, interceptor: Interceptor) -> ! {
     if let Err(error) = begin(start, interceptor) {
         // Report the error to the origin. Sending fails if the origin has already exited.
         let unable = FromKeeper::Unable { why: error.to_string() };

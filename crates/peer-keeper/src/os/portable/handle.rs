@@ -15,12 +15,12 @@ const SHORTEST: Duration = Duration::from_millis(1);
 const LONGEST: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
-pub(crate) struct ProcessHandle(Seen);
+pub struct ProcessHandle(Seen);
 
 impl ProcessHandle {
     pub(crate) const FACILITY: &str = "the process table";
 
-    pub(crate) fn open(pid: u32) -> io::Result<Self> {
+    pub fn open(pid: u32) -> io::Result<Self> {
         Ok(Self(Seen::read(pid).ok_or(Errno::SRCH)?))
     }
 
@@ -40,7 +40,7 @@ impl ProcessHandle {
         }
     }
 
-    pub(crate) fn poll(processes: &[&Self], mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
+    pub fn poll(processes: &[&Self], mut polls: Vec<PollFd<'_>>, limit: Duration) -> io::Result<Vec<bool>> {
         let begin = Instant::now();
         loop {
             let interval = begin.elapsed().clamp(SHORTEST, LONGEST).min(limit.saturating_sub(begin.elapsed()));

@@ -10,13 +10,13 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 /// The name becomes free only when the last copy of the socket is closed. The owner must therefore not leave copies
 /// open in forked children.
 #[derive(Debug)]
-pub(crate) struct NameLease {
+pub struct NameLease {
     _socket: UnixListener,
 }
 
 impl NameLease {
     /// Acquires a name of at most 107 bytes. Fails with `AddrInUse` if the name is already held.
-    pub(crate) fn take(name: &[u8]) -> io::Result<Self> {
+    pub fn take(name: &[u8]) -> io::Result<Self> {
         Ok(Self { _socket: UnixListener::bind_addr(&SocketAddr::from_abstract_name(name)?)? })
     }
 }

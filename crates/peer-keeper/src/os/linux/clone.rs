@@ -14,9 +14,9 @@ use rustix::process::Pid;
 use super::hold;
 use super::namespaces::Joining;
 use super::signals::SignalFd;
+use crate::os::children::{SpawnPlan, Step};
 use crate::os::open_files;
 use crate::os::procfs::Proc;
-use crate::os::unix::{SpawnPlan, Step};
 
 /// The size of the stack that the child uses before `execve`. A small stack is enough, because the child only makes
 /// system calls.

@@ -12,13 +12,13 @@ use crate::os::processes;
 
 /// Refers to one process, and never to a later one with the same pid.
 #[derive(Debug)]
-pub(crate) struct ProcessHandle(OwnedFd);
+pub struct ProcessHandle(OwnedFd);
 
 impl ProcessHandle {
     /// The name of the kernel facility that [`open`](Self::open) needs, for use in error messages.
     pub(crate) const FACILITY: &str = "pidfd_open";
 
-    pub(crate) fn open(pid: u32) -> io::Result<Self> {
+    pub fn open(pid: u32) -> io::Result<Self> {
         Ok(Self(pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?))
     }
 
@@ -28,11 +28,7 @@ impl ProcessHandle {
 
     /// Waits at most `limit` until a descriptor is ready or a process has exited. Returns one readiness flag per
     /// descriptor, followed by one per process.
-    pub(crate) fn poll<'a>(
-        processes: &[&'a Self],
-        mut polls: Vec<PollFd<'a>>,
-        limit: Duration,
-    ) -> io::Result<Vec<bool>> {
+    pub fn poll<'a>(processes: &[&'a Self], mut polls: Vec<PollFd<'a>>, limit: Duration) -> io::Result<Vec<bool>> {
         polls.extend(processes.iter().map(|process| PollFd::new(&process.0, PollFlags::IN)));
         // A duration that does not fit into a `Timespec` means no time-out.
         retry_on_intr(|| poll(&mut polls, Timespec::try_from(limit).ok().as_ref()))?;

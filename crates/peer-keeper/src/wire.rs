@@ -6,18 +6,18 @@ use std::ffi::CString;
 use serde::{Deserialize, Serialize};
 
 use crate::os::process_tag::ProcessTag;
-pub(crate) use crate::os::tree::{KEEPER, LeakedProcess};
-pub(crate) use crate::os::{Exit, Step};
-pub(crate) use peer_inspect::{Condition, Look};
+pub use crate::os::tree::{KEEPER, LeakedProcess};
+pub use crate::os::{Exit, Step};
+pub use peer_inspect::{Condition, Look};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
-pub(crate) const LIMIT: usize = 64 << 20;
+pub const LIMIT: usize = 64 << 20;
 /// The number of file descriptors sent with every [`ToKeeper::Spawn`]: the working directory, and standard input,
 /// output and error.
-pub(crate) const DESCRIPTORS: usize = 4;
+pub const DESCRIPTORS: usize = 4;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum ToKeeper {
+pub enum ToKeeper {
     /// The first message. It carries the pid of the origin. If the origin must not outlive its parent, the test runner,
     /// `runner` holds the pid of that parent.
     Keep {
@@ -39,7 +39,7 @@ pub(crate) enum ToKeeper {
 
 /// A request about a process that was spawned.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum ProcessRequest {
+pub enum ProcessRequest {
     /// Sends SIGKILL to the process and its process group. After the process has exited, the keeper kills its
     /// descendants.
     Kill,
@@ -56,38 +56,38 @@ pub(crate) enum ProcessRequest {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Spawn {
-    pub(crate) tag: ProcessTag,
+pub struct Spawn {
+    pub tag: ProcessTag,
     /// The name of the socket that reserves the peer's name. The keeper holds it until the peer and all its descendants
     /// have exited.
-    pub(crate) name: Option<Vec<u8>>,
-    pub(crate) program: Vec<u8>,
+    pub name: Option<Vec<u8>>,
+    pub program: Vec<u8>,
     /// All arguments, including argument 0.
-    pub(crate) args: Vec<CString>,
+    pub args: Vec<CString>,
     /// The environment, as `NAME=value` entries. They are `CString`s because serde copies those in one step, but
     /// handles a `Vec<u8>` byte by byte.
-    pub(crate) env: Vec<CString>,
+    pub env: Vec<CString>,
     /// The umask of the origin, if it is known.
-    pub(crate) umask: Option<u32>,
+    pub umask: Option<u32>,
     /// The soft limit on open files that the user chose for the origin.
-    pub(crate) open_files: u64,
+    pub open_files: u64,
     /// Whether the spawn fails if the process cannot enter its working directory. This is true if the user chose the
     /// directory.
-    pub(crate) directory_matters: bool,
+    pub directory_matters: bool,
     /// Whether this is a guard process. A guard creates an external resource, such as a container, and removes it on
     /// SIGTERM. The keeper waits for its guards before it exits.
-    pub(crate) is_guard: bool,
+    pub is_guard: bool,
     /// Whether the process stops before the first instruction of its program. The origin can then attach with ptrace
     /// before it resumes the process.
-    pub(crate) is_held: bool,
+    pub is_held: bool,
     /// The paths of the namespaces that the process joins.
-    pub(crate) namespaces: Vec<String>,
+    pub namespaces: Vec<String>,
     /// The argument for the keeper's `Interceptor`, if the process is on a simulated disk.
-    pub(crate) intercept: Option<Vec<u8>>,
+    pub intercept: Option<Vec<u8>>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum FromKeeper {
+pub enum FromKeeper {
     /// The answer to `Spawn`, with the pid.
     Spawned {
         tag: ProcessTag,
@@ -105,7 +105,7 @@ pub(crate) enum FromKeeper {
 
 /// An event of a process that was spawned.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum ProcessEvent {
+pub enum ProcessEvent {
     /// The process itself has exited. Its descendants may still be running.
     Exited(Exit),
     /// The process and all its descendants have exited. This is the last event for the process.
@@ -121,13 +121,13 @@ pub(crate) enum ProcessEvent {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct CrashedChild {
-    pub(crate) name: String,
-    pub(crate) signal: i32,
+pub struct CrashedChild {
+    pub name: String,
+    pub signal: i32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SpawnFailure {
-    pub(crate) step: Step,
-    pub(crate) errno: i32,
+pub struct SpawnFailure {
+    pub step: Step,
+    pub errno: i32,
 }

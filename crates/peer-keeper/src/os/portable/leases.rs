@@ -11,13 +11,13 @@ use rustix::io::Errno;
 use crate::os::secure_dir;
 
 #[derive(Debug)]
-pub(crate) struct NameLease {
+pub struct NameLease {
     path: PathBuf,
     _file: File,
 }
 
 impl NameLease {
-    pub(crate) fn take(name: &[u8]) -> io::Result<Self> {
+    pub fn take(name: &[u8]) -> io::Result<Self> {
         // Not in `TMPDIR`, because all runs must find the same directory.
         let folder = PathBuf::from(format!("/tmp/peer-names-{}", rustix::process::geteuid().as_raw()));
         secure_dir::create_or_open(&folder)?;

@@ -10,10 +10,10 @@ use super::process_tag::ProcessTag;
 
 /// Prepares the interception of a new process's system calls, for a simulated disk. It runs in the keeper, and only it
 /// knows the format of its argument.
-pub(crate) type Interceptor = fn(&[u8]) -> io::Result<Interception>;
+pub type Interceptor = fn(&[u8]) -> io::Result<Interception>;
 
 /// Runs in the new process before that executes its program. It must not allocate, lock or unwind.
-pub(crate) type Interception = Box<dyn Fn() -> io::Result<()>>;
+pub type Interception = Box<dyn Fn() -> io::Result<()>>;
 
 /// Describes a process to spawn. The new process becomes the leader of its own session and process group.
 pub(crate) struct SpawnPlan<'a> {
@@ -43,7 +43,7 @@ pub(crate) struct SpawnPlan<'a> {
 
 /// The step at which a spawn failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Step {
+pub enum Step {
     Name,
     Fork,
     Directory,
@@ -53,7 +53,7 @@ pub(crate) enum Step {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Exit {
+pub enum Exit {
     Status(i32),
     Signal(i32),
 }

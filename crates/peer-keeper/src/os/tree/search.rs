@@ -14,7 +14,7 @@ const LOOKS: usize = 50;
 
 /// Where a search starts.
 #[derive(Clone, Debug)]
-pub(crate) enum Roots {
+pub enum Roots {
     /// Start at the processes with these pids.
     Pids(Vec<u32>),
     /// Start at all processes of this machine that have one of these tags.
@@ -23,19 +23,19 @@ pub(crate) enum Roots {
 
 /// A process that a search has found, with the pids of its ancestors from its parent up to the search root.
 #[derive(Clone, Debug)]
-pub(crate) struct Found {
+pub struct Found {
     pub(crate) seen: Seen,
-    pub(crate) ancestors: Vec<u32>,
+    pub ancestors: Vec<u32>,
 }
 
 #[derive(Debug)]
-pub(crate) struct Search {
+pub struct Search {
     /// Whether the kernel lists the children of a process. Not every kernel does.
     listed: bool,
 }
 
 impl Search {
-    pub(crate) fn new() -> Self {
+    pub fn new() -> Self {
         Self { listed: os::listed_children(std::process::id()).is_some() }
     }
 
@@ -46,7 +46,7 @@ impl Search {
     }
 
     /// The roots and all their descendants that have not ended.
-    pub(crate) fn below(&self, roots: &Roots) -> Vec<Found> {
+    pub fn below(&self, roots: &Roots) -> Vec<Found> {
         if matches!(roots, Roots::Pids(pids) if pids.is_empty()) {
             return Vec::new();
         }

@@ -10,16 +10,16 @@ use super::{Supervisor, event};
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree;
 use crate::os::tree::Found;
-use crate::protocol::wire::keeper::ProcessEvent;
+use crate::wire::ProcessEvent;
 
 impl Supervisor {
-    pub(in crate::process::keeper) fn pause(&mut self, tag: ProcessTag, turn: u32) {
+    pub(in crate::keeper) fn pause(&mut self, tag: ProcessTag, turn: u32) {
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = Some((Deadline::after(PAUSED), turn));
         }
     }
 
-    pub(in crate::process::keeper) fn resume(&mut self, tag: ProcessTag, turn: u32) -> io::Result<()> {
+    pub(in crate::keeper) fn resume(&mut self, tag: ProcessTag, turn: u32) -> io::Result<()> {
         let found = self.below(tag);
         let Some(child) = self.children.get_mut(&tag) else { return Ok(()) };
         child.pausing = None;

@@ -1,0 +1,22 @@
+//! Spawns, finds and signals processes. This is the only unsafe code of this crate.
+//!
+//! It extends the module `os` of `peer-base`, and has the same two back ends, `linux` and `portable`.
+#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
+
+pub(crate) use peer_base::os::*;
+
+mod children;
+pub mod process_tag;
+pub use children::{Exit, Interception, Interceptor, Step};
+pub(crate) use children::{SpawnPlan, next_ended};
+
+#[cfg(linux_backend)]
+mod linux;
+#[cfg(linux_backend)]
+pub use linux::*;
+#[cfg(not(linux_backend))]
+mod portable;
+#[cfg(not(linux_backend))]
+pub use portable::*;
+
+pub mod tree;

@@ -1,0 +1,19 @@
+//! The back end for Linux with the GNU C library.
+
+mod clone;
+mod handle;
+mod hold;
+mod leases;
+mod namespaces;
+mod orphans;
+mod signals;
+
+pub(crate) use clone::spawn;
+pub use handle::ProcessHandle;
+pub use leases::NameLease;
+pub(crate) use orphans::{Orphans, has_tag};
+pub use orphans::{is_below_a_peer, kill_unkept, listed_children, new_tag};
+pub(crate) use signals::{SignalFd, block_signals, close_from};
+
+/// Children do not inherit descriptors that are received with this flag.
+pub(crate) const RECEIVE_PRIVATELY: rustix::net::RecvFlags = rustix::net::RecvFlags::CMSG_CLOEXEC;
