@@ -15,8 +15,6 @@ pub(crate) mod network;
 #[cfg(feature = "test")]
 mod parent;
 mod ports;
-#[cfg(feature = "faults")]
-pub(crate) mod seccomp;
 mod short_path;
 #[cfg(feature = "erlang")]
 mod tcp_owner;

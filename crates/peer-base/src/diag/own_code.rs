@@ -7,7 +7,7 @@
 ///
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
 /// are the same.
-const CRATES: [(&str, &[&str]); 7] = [
+const CRATES: [(&str, &[&str]); 8] = [
     ("peer_base", &["diag", "os", "util"]),
     ("peer_etf", &[]),
     ("peer_history", &[]),
@@ -15,6 +15,7 @@ const CRATES: [(&str, &[&str]); 7] = [
     ("peer_keeper", &[]),
     ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
     ("peer_runtime", &[]),
+    ("peer_seccomp", &[]),
 ];
 
 /// Whether `rest`, a path within the crate `name`, is in a module of this library.

@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use peer_inspect::BlockedStack;
+use peer_seccomp::Answer;
 use rustix::io::Errno;
 use tokio::sync::oneshot;
 
@@ -23,7 +24,6 @@ use crate::disk::event::Event;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::disk::{self, Created, Creation, Effect, Inode};
-use crate::os::seccomp::Answer;
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
 

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use peer_base::util::threads;
+use peer_seccomp::{Answer, Listener};
 use tokio::sync::oneshot;
 
 use super::controller::{Controller, Job};
@@ -20,7 +21,6 @@ use crate::disk::event::Observer;
 use crate::disk::loss::PowerLoss;
 use crate::disk::sync_fault::SyncFault;
 use crate::os::disk::{ListenerInbox, is_plain_write, synced_length};
-use crate::os::seccomp::{Answer, Listener};
 
 #[derive(Clone)]
 pub(crate) struct Device {

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
+use peer_seccomp::{Answer, Listener, Notification};
+
 use super::journal::Ticket;
 use crate::os::disk::{Effect, InodeId};
-use crate::os::seccomp::{Answer, Listener, Notification};
 
 /// A suspended system call.
 #[derive(Clone)]

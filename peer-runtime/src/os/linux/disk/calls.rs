@@ -4,13 +4,13 @@ use std::ffi::c_long;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 
+use peer_seccomp::{Filter, Notification, Rule};
 use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
 
 use super::caller::{Caller, OpenFile};
 use super::creation::Creation;
 use super::inode::{Inode, InodeId};
-use crate::os::linux::seccomp::{Filter, Notification, Rule};
 use crate::os::procfs::Proc;
 
 /// The open flag for synchronous writes. `O_SYNC` includes the `O_DSYNC` bit, so this covers both flags.

@@ -7,12 +7,12 @@ use std::io;
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::PathBuf;
 
+use peer_seccomp::{Listener, Notification};
 use rustix::fs::{Mode, OFlags};
 use rustix::io::Errno;
 
 use super::caller::Creator;
 use super::inode::{Inode, link_of};
-use crate::os::linux::seccomp::{Listener, Notification};
 
 /// How many symbolic links the kernel follows in one path.
 const MOST_LINKS: usize = 40;

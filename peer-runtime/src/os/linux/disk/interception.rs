@@ -7,6 +7,7 @@ use std::os::fd::AsFd;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 
+use peer_seccomp::{Filter, Listener};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -16,7 +17,6 @@ use rustix::net::{
 };
 
 use super::calls;
-use crate::os::linux::seccomp::{Filter, Listener};
 
 /// The keeper's side of the handover. `request` is that of a `ListenerInbox`. The result runs in the new process, before
 /// that executes its program, and does not allocate.

@@ -11,13 +11,13 @@ use std::os::fd::RawFd;
 use std::sync::mpsc;
 
 use peer_base::util::threads;
+use peer_seccomp::{Answer, Filter, Listener, Notification, Rule};
 use rustix::io::Errno;
 
 use super::memory::Memories;
 use super::redirect::{self, Route};
 use super::suspended::Moves;
 use super::{destination, refusal};
-use crate::os::linux::seccomp::{Answer, Filter, Listener, Notification, Rule};
 
 const RULES: [Rule; 6] = [
     Rule::always(libc::SYS_connect),

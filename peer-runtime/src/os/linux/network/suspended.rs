@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::os::fd::{AsRawFd, RawFd};
 
+use peer_seccomp::{Listener, Notification};
 use socket2::Socket;
 
 use super::descriptors::Table;
@@ -11,7 +12,6 @@ use super::epoll::{self, Registration};
 use super::passing::copy_descriptor;
 use super::redirect::Route;
 use super::search::{KnownEpolls, Search};
-use crate::os::linux::seccomp::{Listener, Notification};
 
 /// How many interrupted moves are kept. A program need not repeat an interrupted call, so the oldest are dropped.
 const KEPT: usize = 64;

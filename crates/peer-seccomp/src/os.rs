@@ -1,4 +1,5 @@
 //! Seccomp filters that suspend chosen system calls, and the listener that answers them.
+#![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 use std::ffi::c_long;
 use std::io;
@@ -26,27 +27,27 @@ const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 
 
 /// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of two arguments.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rule {
+pub struct Rule {
     call: c_long,
     /// Each has the index of the argument, the comparison, and its operand.
     conditions: [Option<(usize, u32, u32)>; 2],
 }
 
 impl Rule {
-    pub(crate) const fn always(call: c_long) -> Self {
+    pub const fn always(call: c_long) -> Self {
         Self { call, conditions: [None; 2] }
     }
 
-    pub(crate) const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
+    pub const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
         Self { call, conditions: [Some((argument, BPF_JSET, mask)), None] }
     }
 
     /// Limits the rule to calls in which an argument has this value.
-    pub(crate) const fn when(self, argument: usize, value: u32) -> Self {
+    pub const fn when(self, argument: usize, value: u32) -> Self {
         Self { conditions: [self.conditions[0], Some((argument, BPF_JEQ, value))], ..self }
     }
 
-    pub(crate) fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
+    pub fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
         let holds = |&(argument, comparison, operand): &(usize, u32, u32)| match comparison {
             BPF_JSET => args[argument] as u32 & operand != 0,
             _ => args[argument] as u32 == operand,
@@ -56,12 +57,12 @@ impl Rule {
 }
 
 /// A compiled filter.
-pub(crate) struct Filter(Vec<sock_filter>);
+pub struct Filter(Vec<sock_filter>);
 
 impl Filter {
     /// Compiles a filter that suspends the system calls that match a rule. It also suspends all system calls of
     /// executables that were built for another CPU architecture.
-    pub(crate) fn new(rules: &[Rule]) -> Self {
+    pub fn new(rules: &[Rule]) -> Self {
         let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
         let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
         let skip_unless = |comparison, operand, count| instruction(libc::BPF_JMP | comparison, operand, 0, count);
@@ -85,7 +86,7 @@ impl Filter {
     }
 
     /// Lets a system call run, despite the rules, if the high 32 bits of its first argument are `tag`.
-    pub(crate) fn except_tagged(self, tag: u32) -> Self {
+    pub fn except_tagged(self, tag: u32) -> Self {
         let instruction = |code: u32, k, jf| sock_filter { code: code as u16, jt: 0, jf, k };
         let Self(mut program) = self;
         // Check the tag only after a rule has matched. The kernel skips the filter for the system calls that it allows
@@ -109,7 +110,7 @@ impl Filter {
     /// allocate.
     ///
     /// Fails with `EBUSY` if the thread already has a filter with a listener.
-    pub(crate) fn install(&self) -> io::Result<Listener> {
+    pub fn install(&self) -> io::Result<Listener> {
         ARCHITECTURE.ok_or(Errno::NOSYS)?;
         // With this flag, no signal except SIGKILL can interrupt a system call once the listener has received it.
         let mut flags = libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
@@ -140,16 +141,16 @@ impl Filter {
 
 /// A suspended system call.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Notification {
+pub struct Notification {
     id: u64,
-    pub(crate) tid: u32,
+    pub tid: u32,
     /// The system call number. `None` for a program of another architecture, which numbers its calls differently.
-    pub(crate) call: Option<c_long>,
-    pub(crate) args: [u64; 6],
+    pub call: Option<c_long>,
+    pub args: [u64; 6],
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// Let the kernel run the system call normally.
     Continue,
     Value(i64),
@@ -158,12 +159,12 @@ pub(crate) enum Answer {
 
 /// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail with `ENOSYS`.
 #[derive(Debug)]
-pub(crate) struct Listener(OwnedFd);
+pub struct Listener(OwnedFd);
 
 impl Listener {
     /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
     /// Only one thread may use this method.
-    pub(crate) fn next(&self) -> io::Result<Option<Notification>> {
+    pub fn next(&self) -> io::Result<Option<Notification>> {
         loop {
             let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
             retry_on_intr(|| poll(&mut polled, None))?;
@@ -181,7 +182,7 @@ impl Listener {
 
     /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
     /// system call in the meantime.
-    pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
+    pub fn receive(&self) -> io::Result<Option<Notification>> {
         // SAFETY: `seccomp_notif` consists of integers, so all zeroes is a valid value.
         let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
         // SAFETY: `RECEIVE` takes a `seccomp_notif`.
@@ -196,13 +197,13 @@ impl Listener {
     }
 
     /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.
-    pub(crate) fn is_waiting(&self, notification: &Notification) -> bool {
+    pub fn is_waiting(&self, notification: &Notification) -> bool {
         // SAFETY: `IS_VALID` takes a `u64`.
         unsafe { self.control(IS_VALID, &mut { notification.id }) }.is_ok()
     }
 
     /// Resumes the suspended thread with `answer`. Returns whether the thread was still waiting.
-    pub(crate) fn answer(&self, notification: &Notification, answer: Answer) -> bool {
+    pub fn answer(&self, notification: &Notification, answer: Answer) -> bool {
         let (val, error, flags) = match answer {
             Answer::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
             Answer::Value(value) => (value, 0, 0),
@@ -215,7 +216,7 @@ impl Listener {
     /// Resumes the suspended thread, and makes its system call return a copy of `fd`. If the copy fails, for example
     /// with `EMFILE`, the system call returns that error. Returns whether the thread got the descriptor. Needs Linux
     /// 5.14.
-    pub(crate) fn answer_with_descriptor(&self, notification: &Notification, fd: impl AsFd, cloexec: bool) -> bool {
+    pub fn answer_with_descriptor(&self, notification: &Notification, fd: impl AsFd, cloexec: bool) -> bool {
         let mut request = libc::seccomp_notif_addfd {
             id: notification.id,
             flags: libc::SECCOMP_ADDFD_FLAG_SEND as u32,
@@ -241,7 +242,7 @@ impl Listener {
     }
 
     /// Replaces the descriptor `number` of a suspended caller with a copy of `fd`. Requires Linux 5.9.
-    pub(crate) fn replace_descriptor(
+    pub fn replace_descriptor(
         &self,
         call: &Notification,
         number: RawFd,
