@@ -103,4 +103,7 @@ pub use {
     scope::network::{Endpoints, Link, Net, NetFault},
 };
 #[cfg(feature = "faults")]
-pub use {disk::FileLoss, disk::PowerLoss, origin::disk::Disk};
+pub use {
+    origin::disk::Disk,
+    peer_disk::{FileLoss, PowerLoss},
+};

@@ -1,18 +1,17 @@
 //! Creates the disk that a peer's options ask for, and starts processes on it.
 
+mod reporter;
+
 use std::io;
 use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
+use peer_disk::Device;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 
-use super::reporter::Reporter;
+use self::reporter::Reporter;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-#[cfg(not(linux_backend))]
-use crate::disk::portable::Device;
-#[cfg(linux_backend)]
-use crate::disk::simulated::Device;
 use crate::process::client::{SpawnRequest, Spawned};
 
 pub(crate) fn create(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Device, Error> {

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::name::random_name;
 use peer_base::util::timeouts::Deadline;
+use peer_disk::crash::DiskState;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Result;
 use peer_node::diag::panic;
@@ -26,7 +27,6 @@ use crate::api::incident::{Incident, Judged};
 use crate::api::observation::Observation;
 use crate::api::verdict::{Context, Verdict};
 use crate::api::warning::{Policy, Warning};
-use crate::disk::crash::DiskState;
 use crate::origin::Adopter;
 use crate::scope::{Nested, Scope};
 

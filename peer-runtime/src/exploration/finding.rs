@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
+use peer_disk::crash::{Account, Loss, Recording, SyncCall};
+use peer_disk::words::count;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
 
 use super::acks;
 use crate::api::incident::Judged;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::disk::crash::{Account, Loss, Recording, SyncCall};
-use crate::disk::words::count;
 
 pub(super) fn error(kind: ErrorKind, what: impl Into<String>) -> Error {
     Error::new(kind, "the exploration", what)

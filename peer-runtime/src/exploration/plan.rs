@@ -1,6 +1,6 @@
 //! Chooses the crash states of an exploration, and their order.
 
-use crate::disk::crash::{Recipe, Snapshot};
+use peer_disk::crash::{Recipe, Snapshot};
 
 /// The number of crash points in one pass through the workload.
 const PASS: usize = 64;
@@ -38,11 +38,26 @@ impl Plan {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use std::collections::HashSet;
 
+    use peer_disk::crash::{Attributes, Content, Kind, PAGE, PAGE_BYTES, Version, Versions};
+
     use super::*;
-    use crate::disk::crash::tests::overwritten;
+
+    /// A file in which this many pages were overwritten without a sync.
+    pub(crate) fn overwritten(pages: u64) -> Snapshot {
+        let filled = |byte| {
+            let mut content = Content::default();
+            content.set_length(pages * PAGE);
+            for page in 0..pages {
+                content.write(page, &[byte; PAGE_BYTES]);
+            }
+            Version { paths: vec!["db".into()], content }
+        };
+        let attributes = Attributes { kind: Kind::File, mode: 0o600, user: 0, group: 0, extended: Vec::new() };
+        Snapshot::new(vec![Versions::new(attributes, filled(1), filled(2), None)])
+    }
 
     #[test]
     fn a_short_budget_reaches_all_parts_of_the_workload_and_torn_states() {

@@ -4,15 +4,15 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 
 use peer_base::util::name::random_name;
+use peer_disk::Device;
+use peer_disk::crash::Recording;
+use peer_disk::words::RANGE_SYNC;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::finding::{error, io_error};
 use super::strays::Strays;
 use crate::api::observation::Observation;
 use crate::diag::caveat::Doubt;
-use crate::disk::Device;
-use crate::disk::crash::Recording;
-use crate::disk::words::RANGE_SYNC;
 use crate::origin::Peer;
 use crate::scope::{self, Scope};
 

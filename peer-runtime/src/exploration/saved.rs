@@ -5,9 +5,8 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use peer_base::util::setting;
+use peer_disk::crash::DiskState;
 use serde::{Deserialize, Serialize};
-
-use crate::disk::crash::DiskState;
 
 pub(super) const FILE: &str = "crash-state.bin";
 pub(super) const VARIABLE: &str = "PEER_CRASH_STATE";

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
+use peer_disk::crash::{DiskState, Loss, Recording};
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::checker::{self, Checked, Checker, Running};
@@ -14,7 +15,6 @@ use super::plan::Plan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
 use crate::diag::caveat::Doubt;
-use crate::disk::crash::{DiskState, Loss, Recording};
 use crate::origin::Adopter;
 use crate::resources;
 use crate::scope::Replayable;

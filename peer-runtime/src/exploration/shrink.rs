@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::disk::crash::{Loss, Snapshot};
+use peer_disk::crash::{Loss, Snapshot};
 
 /// Shrinks `losses` until the recovery passes without any one of them. `fails` returns `None` to end the search early,
 /// and this function then returns `None`, too.
@@ -40,7 +40,7 @@ mod tests {
     use peer_base::util::threads::block_on;
 
     use super::*;
-    use crate::disk::crash::tests::overwritten;
+    use crate::exploration::plan::tests::overwritten;
 
     #[test]
     fn only_the_pages_that_matter_stay_lost() {

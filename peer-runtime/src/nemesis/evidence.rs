@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use peer_disk::PowerLoss;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::damage::{Damage, Miss};
 use super::schedule::{Step, listed};
-use crate::disk::PowerLoss;
 
 /// How many damaged files an error lists, and how many lost files of each node.
 const SHOWN: usize = 5;

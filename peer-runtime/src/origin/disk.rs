@@ -7,11 +7,11 @@ use std::time::Duration;
 use peer_base::util::io_thread;
 use peer_base::util::name::Reservation;
 use peer_base::util::timeouts::{self, Deadline};
+use peer_disk::{Device, PowerLoss, SyncFault};
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::handle::Restarting;
 use super::peer::Peer;
-use crate::disk::{Device, PowerLoss, SyncFault};
 
 const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.

@@ -127,7 +127,7 @@ impl Peer {
     /// # fn main() {}
     /// ```
     #[cfg(feature = "faults")]
-    pub fn power_off(&self) -> impl Future<Output = Result<crate::disk::PowerLoss, Error>> + Send + use<> {
+    pub fn power_off(&self) -> impl Future<Output = Result<peer_disk::PowerLoss, Error>> + Send + use<> {
         self.disk().power_off(None)
     }
 

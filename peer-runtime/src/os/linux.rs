@@ -1,7 +1,5 @@
 //! The back end for Linux with the GNU C library.
 
-#[cfg(feature = "faults")]
-pub(crate) mod disk;
 mod files;
 #[cfg(hosts)]
 mod libraries;

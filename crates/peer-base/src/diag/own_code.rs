@@ -7,8 +7,9 @@
 ///
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
 /// are the same.
-const CRATES: [(&str, &[&str]); 8] = [
+const CRATES: [(&str, &[&str]); 9] = [
     ("peer_base", &["diag", "os", "util"]),
+    ("peer_disk", &[]),
     ("peer_etf", &[]),
     ("peer_history", &[]),
     ("peer_inspect", &[]),

@@ -1,0 +1,37 @@
+//! What a disk tells its owner, who turns it into the caveats and the timeline of a report.
+
+use std::path::PathBuf;
+
+use super::sync_fault::SyncFault;
+
+/// Receives the events of one disk, on the thread of that disk.
+pub type Observer = Box<dyn FnMut(Event) + Send>;
+
+pub enum Event {
+    /// This fault now applies to syncs, in place of any earlier one.
+    SyncFault(Option<SyncFault>),
+    /// The fault has affected a sync.
+    MetSync,
+    /// The disk has become full, or is no longer full.
+    Full(bool),
+    /// The full disk has refused a write.
+    RefusedWrite,
+    /// Power losses are torn from now on.
+    Tearing,
+    /// `has_torn` is whether a torn power loss had an unsynced change to keep or lose.
+    PowerOff {
+        summary: String,
+        is_torn: bool,
+        has_torn: bool,
+        had_files: bool,
+    },
+    PowerOn,
+    /// The peer has synced this file outside its directory, so the file cannot lose data.
+    SyncedOutside(PathBuf),
+    /// The peer writes this file synchronously, so the file cannot lose data.
+    Exempt(PathBuf),
+    /// A shift of this file's data has saved pages that a failed sync should have dropped.
+    SparedPages(PathBuf),
+    /// A limitation of the simulation, for the peer's console.
+    Note(String),
+}

@@ -1,0 +1,42 @@
+//! The simulated disk of the `peer` library. It tracks which data a process has synced in its directory, so that a power
+//! loss can discard the rest.
+//!
+//! A `Device` is the handle to one disk, and reports what happens to it as `Event`s. The module `crash` has the states
+//! that a power loss can leave, as plain data. Disks need Linux with glibc; elsewhere a `Device` cannot be created. Use
+//! this crate only through `peer`: its own interface changes without notice.
+#![cfg_attr(not(linux_backend), allow(unused, reason = "no disk exists there"))]
+
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod crash;
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+mod event;
+mod loss;
+#[cfg(not(linux_backend))]
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+mod none;
+#[cfg(linux_backend)]
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+mod os;
+#[cfg(linux_backend)]
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+mod simulated;
+#[doc(hidden)]
+mod sync_fault;
+#[doc(hidden)]
+pub mod words;
+
+pub use event::{Event, Observer};
+pub use loss::{FileLoss, PowerLoss};
+#[cfg(not(linux_backend))]
+pub use none::{Device, ListenerInbox, prepare_interception};
+pub use sync_fault::SyncFault;
+#[cfg(linux_backend)]
+pub use {
+    os::{ListenerInbox, prepare_interception},
+    simulated::Device,
+};

@@ -1,0 +1,162 @@
+//! The report of the changes that a power loss has undone.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use super::crash::Account;
+use super::words::{RANGE_SYNC, count, pages};
+
+/// The unsynced changes that `Peer::power_off` has undone. `Display` lists the affected files
+/// in the same way as a test report does.
+///
+/// Needs the feature `faults`.
+///
+/// ```no_run
+/// # async fn example(node: peer::Peer) -> peer::Result {
+/// let loss = node.power_off().await?;
+/// assert_eq!(loss.bytes(), 0, "{loss}");
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct PowerLoss {
+    files: Vec<FileLoss>,
+    /// The files that could not lose data, because they were written synchronously.
+    pub(super) exempt: Vec<PathBuf>,
+    had_files: bool,
+    /// Whether the node has ever synced anything in its directory.
+    #[doc(hidden)]
+    pub has_synced: bool,
+    /// The seed of a torn power loss, and what it has kept.
+    pub(super) tear: Option<(u64, Account)>,
+}
+
+/// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
+///
+/// Needs the feature `faults`.
+///
+/// ```no_run
+/// # async fn example(node: peer::Peer) -> peer::Result {
+/// let loss = node.power_off().await?;
+/// assert!(loss.files().iter().all(|file| file.path().starts_with("cache")), "{loss}");
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct FileLoss {
+    pub(super) path: PathBuf,
+    pub(super) bytes: u64,
+    pub(super) truncated: u64,
+    pub(super) change: NameChange,
+    /// Whether the node has called `sync_file_range` on the file since its last sync.
+    pub(super) has_range_sync: bool,
+    /// The pages that a failed sync has dropped.
+    pub(super) dropped_pages: Vec<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum NameChange {
+    None,
+    Removed,
+    /// The power loss has undone a rename, so the file is back at this path.
+    Renamed(PathBuf),
+    Restored,
+}
+
+impl PowerLoss {
+    pub(super) fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
+        files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
+        Self { files, exempt: Vec::new(), had_files, has_synced: false, tear: None }
+    }
+
+    /// Returns the total number of bytes lost in all files.
+    pub fn bytes(&self) -> u64 {
+        self.files.iter().map(FileLoss::bytes).sum()
+    }
+
+    /// Returns the files and directories that the power loss has changed, sorted by path. A path appears twice if one
+    /// file had replaced another at that path.
+    pub fn files(&self) -> &[FileLoss] {
+        &self.files
+    }
+
+    /// Returns the files that were exempt from the power loss. They keep all their data, because the node opened them
+    /// with `O_SYNC` or a similar flag. Each file is listed under the path that it had when it was opened.
+    pub fn exempt(&self) -> &[PathBuf] {
+        &self.exempt
+    }
+
+    /// Returns whether the peer's directory contained a regular file. If not, the node may be storing its data
+    /// elsewhere.
+    pub fn had_files(&self) -> bool {
+        self.had_files
+    }
+
+    /// Returns the seed if the power loss was torn with `Disk::tear`.
+    pub fn seed(&self) -> Option<u64> {
+        Some(self.tear.as_ref()?.0)
+    }
+
+    /// Whether the power loss was torn, and had an unsynced change to keep or lose.
+    pub(super) fn has_torn(&self) -> bool {
+        self.tear.as_ref().is_some_and(|(_, account)| !account.is_empty())
+    }
+
+    pub(super) fn summary(&self) -> String {
+        let torn = self.seed().map(|seed| format!("torn with seed {seed}, ")).unwrap_or_default();
+        torn + &match self.files.len() as u64 {
+            0 if self.has_torn() => "all unsynced changes were kept".to_owned(),
+            0 if !self.had_files => "the node has no file in its directory".to_owned(),
+            0 if !self.exempt.is_empty() => {
+                format!("nothing lost, {} not tested", count(self.exempt.len() as u64, "file"))
+            }
+            0 => "everything was synced".to_owned(),
+            files => format!("{} changed, {} lost", count(files, "file"), count(self.bytes(), "byte")),
+        }
+    }
+}
+
+impl FileLoss {
+    /// Returns the path before the power loss, relative to the peer's directory.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Returns the number of bytes that were appended or changed since the last sync.
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+}
+
+impl fmt::Display for PowerLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "power loss: {}", self.summary())?;
+        self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))?;
+        self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))?;
+        match &self.tear {
+            Some((_, account)) if self.has_torn() => {
+                write!(f, "\nthe unsynced changes, in pages of 4096 bytes:{account}")
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl fmt::Display for FileLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lost = (self.bytes > 0).then(|| format!("lost {}", count(self.bytes, "byte")));
+        let regained = (self.truncated > 0).then(|| format!("regained {}", count(self.truncated, "truncated byte")));
+        let name = match &self.change {
+            NameChange::None => None,
+            NameChange::Removed => Some("is gone (its name was not synced)".to_owned()),
+            NameChange::Renamed(to) => Some(format!("is {to:?} again (the rename was not synced)")),
+            NameChange::Restored => Some("is back (its removal was not synced)".to_owned()),
+        };
+        write!(f, "{:?} {}", self.path, Vec::from_iter([lost, regained, name].into_iter().flatten()).join(" and "))?;
+        if !self.dropped_pages.is_empty() {
+            write!(f, "; a failed sync had dropped {}", pages(&self.dropped_pages))?;
+        }
+        if self.has_range_sync && self.bytes > 0 {
+            write!(f, "; {RANGE_SYNC}")?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,96 @@
+//! The stand-in for platforms without simulated disks.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::crash::Recording;
+use crate::event::Observer;
+use crate::loss::PowerLoss;
+use crate::sync_fault::SyncFault;
+
+pub fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+pub struct ListenerInbox {
+    pub request: Vec<u8>,
+}
+
+#[derive(Clone)]
+pub enum Device {}
+
+impl Device {
+    pub fn new(_: &Path, _: bool, _: bool, _: Observer) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    pub async fn before_spawn(&self) -> io::Result<ListenerInbox> {
+        match *self {}
+    }
+
+    pub fn after_spawn(&self, _: ListenerInbox) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub fn before_stop(&self, _is_final: bool) {}
+
+    pub async fn after_end(&self) {}
+
+    pub fn stall_flag(&self) -> Arc<AtomicBool> {
+        match *self {}
+    }
+
+    pub fn cut_power(&self) {}
+
+    pub fn cancel_recording(&self) {}
+
+    pub async fn record(&self, _log: std::fs::File) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn finish_recording(&self) -> io::Result<Recording> {
+        match *self {}
+    }
+
+    pub async fn excuse_move(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn tear(&self, _seed: u64) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn step(&self) -> Option<PathBuf> {
+        match *self {}
+    }
+
+    pub async fn lose_power(&self, _tear: Option<u64>) -> io::Result<PowerLoss> {
+        match *self {}
+    }
+
+    pub async fn inject(&self, _: SyncFault) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn fill(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn heal(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn heal_io(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn sync(&self) -> io::Result<()> {
+        match *self {}
+    }
+
+    pub async fn held(&self) -> Option<PathBuf> {
+        match *self {}
+    }
+}
