@@ -11,7 +11,6 @@ fn main() {
     let can_unwind = is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64");
     println!("cargo::rustc-env=PEER_PLATFORM={}", env::var("TARGET").unwrap_or_default());
     define("linux_backend", is_linux);
-    define("sanitized", env::var_os("CARGO_CFG_SANITIZE").is_some());
     // Elsewhere these features compile to their stand-ins, so that one Cargo.toml serves a whole team.
     define("hosts", is_linux && is("CARGO_FEATURE_HOSTS", "1"));
     define("stacks", is_linux && can_unwind && is("CARGO_FEATURE_STACKS", "1"));

@@ -1,5 +1,4 @@
-//! Test networks. Each peer has its own namespaces, and a *switch* process forwards, drops and delays the frames
-//! between them. Networks require the feature `faults`.
+//! Ties the test networks of `peer-switch` to scopes and to the options of peers. Networks require the feature `faults`.
 
 #[cfg(not(feature = "faults"))]
 mod none;
@@ -13,4 +12,7 @@ pub(crate) use none::{ScopeNetwork, connect_from, enter, serve_if_asked};
 #[cfg(feature = "test")]
 pub(crate) use report::NetworkReport;
 #[cfg(feature = "faults")]
-pub(crate) use switched::{ScopeNetwork, connect_from, enter, serve_if_asked};
+pub(crate) use {
+    peer_switch::serve_if_asked,
+    switched::{ScopeNetwork, connect_from, enter},
+};

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::net::switched::rule::{Effect, Rule};
-use crate::net::switched::subnet::Subnet;
-use crate::net::switched::switch::forwarder::{Forwarder, PROBES};
-use crate::net::switched::switch::frame::Headers;
+use peer_switch::forwarder::{Forwarder, PROBES};
+use peer_switch::frame::Headers;
+use peer_switch::rule::{Effect, Rule};
+use peer_switch::subnet::Subnet;
 
 /// Sends a frame from host 1. Checks that it never reaches host 3, which is cut off, and that host 2 receives it
 /// unchanged.
@@ -33,7 +33,7 @@ pub fn packets(frame: &[u8]) -> bool {
 /// Returns TCP segments addressed to host 2, to host 3, and to the broadcast address.
 #[cfg(test)]
 pub(super) fn seeds() -> Vec<Vec<u8>> {
-    use crate::net::switched::switch::frame::{Segment, segment};
+    use peer_switch::frame::{Segment, segment};
     let at = |host| std::net::SocketAddrV4::new(Subnet(1).ip(host), 80);
     [2, 3, 255].map(|to| segment(at(1), at(to), Segment::Syn)).into()
 }

@@ -327,6 +327,7 @@ async fn spawn(
 /// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
 fn first_name(options: &StartOptions, name: &str) -> String {
     let own = if options.longnames == Some(true) { name::full_host() } else { name::short_host() };
+    #[cfg(feature = "faults")]
     let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
     let host = match (&options.host, &options.exec) {
         (Some(host), _) => host.clone(),

@@ -8,8 +8,6 @@ mod limits;
 #[cfg(feature = "test")]
 mod locks;
 mod machine;
-#[cfg(feature = "faults")]
-pub(crate) mod network;
 #[cfg(feature = "test")]
 mod parent;
 mod ports;

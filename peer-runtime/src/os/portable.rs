@@ -4,8 +4,6 @@
 mod absent;
 #[cfg(feature = "test")]
 mod locks;
-#[cfg(feature = "faults")]
-pub(crate) mod network;
 mod short_path;
 
 pub(crate) use absent::*;

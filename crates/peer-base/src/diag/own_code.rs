@@ -7,7 +7,7 @@
 ///
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
 /// are the same.
-const CRATES: [(&str, &[&str]); 9] = [
+const CRATES: [(&str, &[&str]); 10] = [
     ("peer_base", &["diag", "os", "util"]),
     ("peer_disk", &[]),
     ("peer_etf", &[]),
@@ -17,6 +17,7 @@ const CRATES: [(&str, &[&str]); 9] = [
     ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
     ("peer_runtime", &[]),
     ("peer_seccomp", &[]),
+    ("peer_switch", &[]),
 ];
 
 /// Whether `rest`, a path within the crate `name`, is in a module of this library.

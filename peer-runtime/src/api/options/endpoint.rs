@@ -39,8 +39,9 @@ impl Endpoint {
 
     /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can resolve the name, but the
     /// test cannot.
+    #[cfg(feature = "faults")]
     pub fn host_name(&self) -> String {
-        if self.host() == 254 { "test".to_owned() } else { format!("n{}", self.host()) }
+        peer_switch::subnet::host_name(self.host())
     }
 
     /// The host number, which is the last byte of the IP address.

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_switch::network::{Network, unblocked};
 use tokio::net::TcpStream;
 
-use super::network::{Network, unblocked};
 use crate::api::options::{Connection, Endpoint, EnvValue, Exec, Launcher, StartOptions};
 use crate::process::client::SpawnRequest;
 

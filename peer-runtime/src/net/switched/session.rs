@@ -9,13 +9,13 @@ use std::sync::Arc;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_switch::network::{Network, unblocked};
+use peer_switch::protocol::{Hits, Request, Traffic};
+use peer_switch::rule::{Hosts, Rule};
+use peer_switch::subnet::{CLIENT, NODES, host_name};
+use peer_switch::{forward, traffic};
 use tokio::task::AbortHandle;
 
-use super::network::{Network, unblocked};
-use super::protocol::{Hits, Request, Traffic};
-use super::rule::{Hosts, Rule};
-use super::subnet::{CLIENT, NODES, host_name};
-use super::{forward, traffic};
 use crate::api::options::Endpoint;
 use crate::diag::caveat::Doubt;
 use crate::diag::fault_band::FaultBand;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_switch::network::{Network, redirect_process, unblocked};
+use peer_switch::protocol::SWITCH;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use super::network::{Network, redirect_process, unblocked};
-use super::protocol::SWITCH;
 use super::session::Session;
 use crate::api::options::StartOptions;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};

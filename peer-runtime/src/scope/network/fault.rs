@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_switch::rule::{Hosts, Rule};
+use peer_switch::subnet::host_name;
 
 use crate::api::options::Endpoint;
-use crate::net::switched::rule::{Hosts, Rule};
 use crate::net::switched::session::Session;
-use crate::net::switched::subnet::host_name;
 use crate::scope::handle::Scope;
 
 /// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.

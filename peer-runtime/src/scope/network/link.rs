@@ -4,9 +4,9 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use peer_node::diag::error::Error;
+use peer_switch::rule::{Effect, Rule};
 
 use super::fault::{self, NetFault, Operation, Side};
-use crate::net::switched::rule::{Effect, Rule};
 
 /// A fault between two sides of a [`Net`](crate::Net). Await it to inject it.
 ///

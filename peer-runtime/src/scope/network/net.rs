@@ -5,14 +5,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use peer_node::diag::error::Error;
+use peer_switch::rule::{Effect, Rule};
+use peer_switch::subnet::NODES;
 
 use super::endpoints::Endpoints;
 use super::fault::{self, NetFault, Operation};
 use super::link::Link;
 use crate::api::options::Endpoint;
-use crate::net::switched::rule::{Effect, Rule};
 use crate::net::switched::session::Session;
-use crate::net::switched::subnet::NODES;
 use crate::origin::Peer;
 use crate::scope::current;
 use crate::scope::handle::Scope;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{RngExt, SeedableRng};
 
-use crate::net::switched::protocol::Counts;
-use crate::net::switched::rule::Effect;
+use crate::protocol::Counts;
+use crate::rule::Effect;
 
 /// How long a reordered frame is held, so that later ones overtake it.
 const REORDERED: Duration = Duration::from_millis(10);
@@ -20,7 +20,7 @@ const BUFFER_BYTES: usize = 64 << 10;
 /// rule that sets that property. Frames under different rules, such as rules for different ports, therefore do not
 /// delay each other.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Queues {
+pub(crate) struct Queues {
     rate: u64,
     delay: u64,
     jitter: u64,
@@ -29,7 +29,7 @@ pub(super) struct Queues {
 impl Queues {
     /// Applies the effect of a newer rule. For each property that `newer` sets, the frame moves to the queue of the
     /// rule `number`.
-    pub(super) fn and(self, number: u64, newer: &Effect) -> Self {
+    pub(crate) fn and(self, number: u64, newer: &Effect) -> Self {
         Self {
             rate: newer.rate.map_or(self.rate, |_| number),
             delay: newer.delay.map_or(self.delay, |_| number),
@@ -38,8 +38,8 @@ impl Queues {
     }
 }
 
-pub(super) struct Link {
-    pub(super) counts: Counts,
+pub(crate) struct Link {
+    pub(crate) counts: Counts,
     /// Each link has its own random generator, so that traffic on other links does not affect its decisions.
     random: Xoshiro256PlusPlus,
     /// For each rate-limiting rule, the time at which the frames already queued finish sending.
@@ -50,18 +50,18 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(seed: u64, (from, to): (u8, u8)) -> Self {
+    pub(crate) fn new(seed: u64, (from, to): (u8, u8)) -> Self {
         let random = Xoshiro256PlusPlus::seed_from_u64(seed ^ u64::from(from) << 56 ^ u64::from(to) << 48);
         Self { counts: Counts::default(), random, busy_until: BTreeMap::new(), last_arrival: BTreeMap::new() }
     }
 
     /// How many copies of the next frame arrive.
-    pub(super) fn copies(&mut self, effect: &Effect) -> usize {
+    pub(crate) fn copies(&mut self, effect: &Effect) -> usize {
         if effect.is_cut || self.happens(effect.loss) { 0 } else { 1 + usize::from(self.happens(effect.duplicate)) }
     }
 
     /// Returns the arrival time of a packet of `bytes` bytes, or `None` if the rate limit drops the packet.
-    pub(super) fn arrival(&mut self, effect: &Effect, queues: Queues, bytes: usize, now: Instant) -> Option<Instant> {
+    pub(crate) fn arrival(&mut self, effect: &Effect, queues: Queues, bytes: usize, now: Instant) -> Option<Instant> {
         let mut at = now;
         if let Some(rate) = effect.rate {
             let time_for = |bytes: usize| Duration::from_secs_f64(bytes as f64 / rate as f64);
@@ -86,7 +86,7 @@ impl Link {
     }
 
     /// Resets the link's queues, so that earlier frames no longer delay new frames.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.busy_until.clear();
         self.last_arrival.clear();
     }

@@ -12,11 +12,11 @@ use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
-use super::network::Network;
-use super::subnet::CLIENT;
+use crate::network::Network;
+use crate::subnet::CLIENT;
 
 /// Starts forwarding a new loopback port to `to`. Returns the loopback address, and a handle to the forwarding task.
-pub(super) fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
+pub fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, AbortHandle)> {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
     listener.set_nonblocking(true)?;
     let _runtime = io_thread::handle().enter();

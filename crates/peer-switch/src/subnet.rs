@@ -7,36 +7,36 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 /// The host number of the test process. A host number is the last byte of an IP address.
-pub(crate) const CLIENT: u8 = 254;
+pub const CLIENT: u8 = 254;
 
 /// The range of host numbers that nodes can have.
-pub(crate) const NODES: Range<u8> = 1..CLIENT;
+pub const NODES: Range<u8> = 1..CLIENT;
 
-pub(crate) fn host_name(host: u8) -> String {
+pub fn host_name(host: u8) -> String {
     if host == CLIENT { "test".to_owned() } else { format!("n{host}") }
 }
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a real host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Subnet(pub(crate) u8);
+pub struct Subnet(pub u8);
 
 impl Subnet {
-    pub(super) fn of(ip: Ipv4Addr) -> Option<Self> {
+    pub fn of(ip: Ipv4Addr) -> Option<Self> {
         let [198, 19, number, _] = ip.octets() else { return None };
         Some(Self(number))
     }
 
-    pub(crate) fn ip(self, host: u8) -> Ipv4Addr {
+    pub fn ip(self, host: u8) -> Ipv4Addr {
         Ipv4Addr::new(198, 19, self.0, host)
     }
 
     /// The host number of an address in this subnet.
-    pub(super) fn host(self, ip: Ipv4Addr) -> Option<u8> {
+    pub fn host(self, ip: Ipv4Addr) -> Option<u8> {
         (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
     }
 
     /// Whether this is a broadcast or multicast address, whose frames go to every host.
-    pub(super) fn is_for_all(self, ip: Ipv4Addr) -> bool {
+    pub(crate) fn is_for_all(self, ip: Ipv4Addr) -> bool {
         ip.is_multicast() || ip.is_broadcast() || ip == self.ip(u8::MAX)
     }
 }

@@ -16,7 +16,7 @@ const LINKTYPE_RAW: u32 = 101;
 const COMMENT_OPTION: u32 = 1;
 
 #[derive(Default)]
-pub(super) struct Capture(VecDeque<Record>);
+pub(crate) struct Capture(VecDeque<Record>);
 
 struct Record {
     /// The capture time, as a duration since the Unix epoch.
@@ -27,7 +27,7 @@ struct Record {
 }
 
 impl Capture {
-    pub(super) fn add(&mut self, packet: &[u8], comment: Option<&'static str>) {
+    pub(crate) fn add(&mut self, packet: &[u8], comment: Option<&'static str>) {
         if self.0.len() == PACKETS {
             self.0.pop_front();
         }
@@ -35,7 +35,7 @@ impl Capture {
         self.0.push_back(Record { at, length, start: packet[..length.min(BYTES)].to_vec(), comment });
     }
 
-    pub(super) fn file(&self) -> Vec<u8> {
+    pub(crate) fn file(&self) -> Vec<u8> {
         // The section header declares format version 1.0 and an unknown section length.
         let mut file = block(SECTION_BLOCK, &words(&[BYTE_ORDER_MAGIC, 1, u32::MAX, u32::MAX], &[]));
         file.extend(block(INTERFACE_BLOCK, &words(&[LINKTYPE_RAW, BYTES as u32], &[])));

@@ -8,23 +8,23 @@ use std::os::unix::net::UnixStream;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::rule::Rule;
-use super::subnet::Subnet;
+use crate::rule::Rule;
+use crate::subnet::Subnet;
 
 /// The argument that makes a process a switch.
-pub(super) const SWITCH: &str = "--peer-switch=1";
+pub const SWITCH: &str = "--peer-switch=1";
 
 /// The first message to a switch. The answer is an `Option<(bool, String)>`, which is `None` on success. On failure,
 /// the `bool` tells whether the system refused to support a network, and the `String` is the error text.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(super) struct Setup {
-    pub(super) id: u32,
-    pub(super) subnet: Subnet,
-    pub(super) seed: u64,
+pub struct Setup {
+    pub id: u32,
+    pub subnet: Subnet,
+    pub seed: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Request {
+pub enum Request {
     /// Creates all hosts up to `highest`. The answer is a `Result<Vec<String>, String>` with the namespaces of `host`.
     Namespaces { host: u8, highest: u8 },
     /// Creates a socket on `host` by calling `socket(2)` with `arguments`. The answer is a `Result<(), i32>`, followed
@@ -43,33 +43,33 @@ pub(super) enum Request {
 }
 
 /// The number of frames that each rule has matched, keyed by rule number.
-pub(super) type Hits = BTreeMap<u64, u64>;
+pub type Hits = BTreeMap<u64, u64>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct Traffic {
+pub struct Traffic {
     /// The frame counts, keyed by sending host and receiving host.
-    pub(super) pairs: BTreeMap<(u8, u8), Counts>,
+    pub pairs: BTreeMap<(u8, u8), Counts>,
     /// For each host, the number of frames that were lost before the switch could read them.
-    pub(super) unread: BTreeMap<u8, u64>,
-    pub(super) hits: Hits,
+    pub unread: BTreeMap<u8, u64>,
+    pub hits: Hits,
 }
 
 /// The frame counts for one direction between two hosts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Counts {
-    pub(super) passed: u64,
+pub struct Counts {
+    pub passed: u64,
     /// Frames that an injected fault dropped.
-    pub(super) dropped: u64,
+    pub dropped: u64,
     /// Frames that were lost because a buffer was full.
-    pub(super) overload: u64,
+    pub overload: u64,
 }
 
-pub(super) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
     socket.write_all(&[&bytes.len().to_ne_bytes(), &bytes[..]].concat())
 }
 
-pub(super) fn receive<M: DeserializeOwned>(mut socket: &UnixStream) -> io::Result<M> {
+pub(crate) fn receive<M: DeserializeOwned>(mut socket: &UnixStream) -> io::Result<M> {
     let (mut length, mut bytes) = ([0; size_of::<usize>()], Vec::new());
     socket.read_exact(&mut length)?;
     socket.take(usize::from_ne_bytes(length) as u64).read_to_end(&mut bytes)?;

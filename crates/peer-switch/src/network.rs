@@ -17,10 +17,10 @@ use serde::de::DeserializeOwned;
 use socket2::{Domain, Type};
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::protocol::{self, Request, Setup};
-use super::rule::Hosts;
-use super::subnet::{CLIENT, NODES, Subnet};
 use crate::os;
+use crate::protocol::{self, Request, Setup};
+use crate::rule::Hosts;
+use crate::subnet::{CLIENT, NODES, Subnet};
 
 /// How long a switch may take to answer.
 const ANSWER: Duration = Duration::from_secs(30);
@@ -35,8 +35,8 @@ static NETWORKS: Mutex<BTreeMap<Subnet, Weak<Network>>> = Mutex::new(BTreeMap::n
 static MARKS: [AtomicU32; 256] = [const { AtomicU32::new(0) }; 256];
 
 #[derive(Debug)]
-pub(super) struct Network {
-    pub(super) setup: Setup,
+pub struct Network {
+    pub setup: Setup,
     /// The pid of the switch.
     switch: u32,
     socket: Mutex<UnixStream>,
@@ -52,14 +52,14 @@ struct Addresses {
 
 /// Calls `run` in the blocking thread pool. Use this for code that waits for the switch, which would otherwise stall an
 /// async runtime. `run` finishes even if the future is dropped.
-pub(super) async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
+pub async fn unblocked<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> T {
     io_thread::handle().spawn_blocking(run).await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
 }
 
 impl Network {
     /// Registers a new network in a free subnet. Subnets are assigned round-robin, because a client may still have
     /// connections to the addresses of an earlier network.
-    pub(super) fn register(seed: u64, switch: u32, socket: UnixStream) -> io::Result<Arc<Self>> {
+    pub fn register(seed: u64, switch: u32, socket: UnixStream) -> io::Result<Arc<Self>> {
         static NEXT: AtomicU32 = AtomicU32::new(1);
         socket.set_nonblocking(false)?;
         socket.set_read_timeout(Some(ANSWER))?;
@@ -77,13 +77,13 @@ impl Network {
     }
 
     /// Returns the network with this id and address, or `None` if that network has ended.
-    pub(super) fn of(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
+    pub fn of(id: u32, ip: Ipv4Addr) -> Option<Arc<Self>> {
         let network = NETWORKS.lock().get(&Subnet::of(ip)?)?.upgrade();
         network.filter(|network| network.setup.id == id)
     }
 
     /// Reserves a free host number. Returns `None` if all host numbers are reserved.
-    pub(super) fn reserve(&self) -> Option<u8> {
+    pub fn reserve(&self) -> Option<u8> {
         let mut addresses = self.addresses.lock();
         let host =
             (addresses.latest + 1..NODES.end).chain(NODES).find(|host| !addresses.reserved.contains_key(host))?;
@@ -92,12 +92,12 @@ impl Network {
         Some(host)
     }
 
-    pub(super) fn give_back(&self, hosts: &Hosts) {
+    pub fn give_back(&self, hosts: &Hosts) {
         self.addresses.lock().reserved.retain(|host, _| !hosts.contains(host));
     }
 
     /// The names of the peers on these hosts.
-    pub(super) fn peers(&self, hosts: &Hosts) -> Vec<String> {
+    pub fn peers(&self, hosts: &Hosts) -> Vec<String> {
         let addresses = self.addresses.lock();
         hosts.iter().filter_map(|host| addresses.reserved.get(host)).flatten().cloned().collect()
     }
@@ -106,7 +106,7 @@ impl Network {
     ///
     /// This also creates the namespaces of all other reserved hosts. A connection to a host whose peer has not started
     /// yet is then refused immediately.
-    pub(super) fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
+    pub fn namespaces(&self, host: u8, name: Option<String>) -> io::Result<Vec<String>> {
         let mut addresses = self.addresses.lock();
         addresses.reserved.entry(host).or_default().extend(name);
         let highest = addresses.reserved.range(NODES).next_back().map_or(0, |(host, _)| *host);
@@ -118,14 +118,14 @@ impl Network {
     fn socket(&self, host: u8, arguments: [i32; 3]) -> io::Result<OwnedFd> {
         self.exchange(&Request::Socket { host, arguments }, |socket| {
             Ok(match protocol::receive(socket)? {
-                Ok(()) => os::network::receive_socket(socket)?.ok_or_else(|| Errno::MFILE.into()),
+                Ok(()) => os::receive_socket(socket)?.ok_or_else(|| Errno::MFILE.into()),
                 Err(errno) => Err(io::Error::from_raw_os_error(errno)),
             })
         })?
     }
 
     /// Connects to `to` from `host`. Call it on the I/O thread.
-    pub(super) async fn connect(self: Arc<Self>, host: u8, to: SocketAddr) -> io::Result<TcpStream> {
+    pub async fn connect(self: Arc<Self>, host: u8, to: SocketAddr) -> io::Result<TcpStream> {
         let arguments = [Domain::for_address(to).into(), Type::STREAM.into(), 0];
         let socket = std::net::TcpStream::from(unblocked(move || self.socket(host, arguments)).await?);
         socket.set_nonblocking(true)?;
@@ -133,7 +133,7 @@ impl Network {
     }
 
     /// Sends a request to the switch, and blocks until the answer arrives.
-    pub(super) fn ask<A: DeserializeOwned>(&self, request: &impl Serialize) -> io::Result<A> {
+    pub fn ask<A: DeserializeOwned>(&self, request: &impl Serialize) -> io::Result<A> {
         self.exchange(request, protocol::receive)
     }
 
@@ -149,14 +149,14 @@ impl Network {
     }
 
     /// Frees the subnet. The caller kills the switch.
-    pub(super) fn end(&self) {
+    pub fn end(&self) {
         NETWORKS.lock().insert(self.setup.subnet, Weak::new());
     }
 }
 
 /// Lets all threads of this process reach the networks. Fails on a platform that has no networks.
-pub(super) fn redirect_process() -> io::Result<()> {
-    os::network::redirect_process(has_network, mark_of, client_socket)
+pub fn redirect_process() -> io::Result<()> {
+    os::redirect_process(has_network, mark_of, client_socket)
 }
 
 fn mark_of(ip: Ipv4Addr) -> Option<u32> {

@@ -11,23 +11,23 @@ use serde::{Deserialize, Serialize};
 const LONGEST_DELAY: Duration = Duration::from_secs(3600);
 
 /// A set of hosts, identified by their host numbers.
-pub(crate) type Hosts = BTreeSet<u8>;
+pub type Hosts = BTreeSet<u8>;
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Rule {
+pub struct Rule {
     /// Groups of hosts. The rule matches frames sent from one group to a different group.
-    pub(crate) sides: Vec<Hosts>,
+    pub sides: Vec<Hosts>,
     /// Match only frames sent from an earlier entry of `sides` to a later one.
-    pub(crate) is_one_way: bool,
+    pub is_one_way: bool,
     /// Place the sides in a ring, and match no frames between sides that are at most this many places apart.
-    pub(crate) ring_reach: usize,
+    pub ring_reach: usize,
     /// Match only frames with this source or destination port.
-    pub(crate) port: Option<u16>,
-    pub(crate) effect: Effect,
+    pub port: Option<u16>,
+    pub effect: Effect,
 }
 
 impl Rule {
-    pub(super) fn meets(&self, from: u8, to: u8, ports: [u16; 2]) -> bool {
+    pub(crate) fn meets(&self, from: u8, to: u8, ports: [u16; 2]) -> bool {
         let leads_there = |side: usize| {
             let is_far = |other: &usize| {
                 let distance = side.abs_diff(*other);
@@ -42,31 +42,31 @@ impl Rule {
 
     /// Whether this rule needs `host` to send frames of normal size. A host can otherwise batch many packets into one
     /// 64 KiB frame, which the rule would treat as a single packet.
-    pub(super) fn needs_small_frames(&self, host: u8) -> bool {
+    pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
         let Effect { loss, duplicate, reorder, rate, .. } = self.effect;
         (loss.or(duplicate).or(reorder).is_some() || rate.is_some()) && self.sides.iter().any(|it| it.contains(&host))
     }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Effect {
-    pub(crate) is_cut: bool,
-    pub(crate) delay: Option<Duration>,
-    pub(crate) jitter: Option<Duration>,
-    pub(crate) loss: Option<f64>,
-    pub(crate) duplicate: Option<f64>,
-    pub(crate) reorder: Option<f64>,
+pub struct Effect {
+    pub is_cut: bool,
+    pub delay: Option<Duration>,
+    pub jitter: Option<Duration>,
+    pub loss: Option<f64>,
+    pub duplicate: Option<f64>,
+    pub reorder: Option<f64>,
     /// The bandwidth limit, in bytes per second.
-    pub(crate) rate: Option<u64>,
+    pub rate: Option<u64>,
 }
 
 impl Effect {
-    pub(crate) fn cut() -> Self {
+    pub fn cut() -> Self {
         Self { is_cut: true, ..Self::default() }
     }
 
     /// Combines two effects. If both set the same property, the value in `newer` wins.
-    pub(super) fn and(self, newer: Self) -> Self {
+    pub fn and(self, newer: Self) -> Self {
         Self {
             is_cut: self.is_cut || newer.is_cut,
             delay: newer.delay.or(self.delay),
@@ -88,7 +88,7 @@ impl Effect {
     }
 
     /// Returns the reason why this effect is invalid, or `None` if it is valid.
-    pub(crate) fn problem(&self) -> Option<String> {
+    pub fn problem(&self) -> Option<String> {
         if let Some((name, share)) = self.shares().find(|(_, share)| !(0.0..=1.0).contains(share)) {
             return Some(format!("`{name}({share})` is not between 0 and 1: write 0.05 for 5 %"));
         }

@@ -18,6 +18,6 @@ mod suspended;
 mod wrappers;
 
 pub(crate) use fabric::Fabric;
-pub(crate) use filter::redirect_thread;
+pub use filter::redirect_thread;
 pub(crate) use passing::{receive_socket, send_socket};
 pub(crate) use redirect::redirect_process;

@@ -9,6 +9,8 @@ use std::mem::MaybeUninit;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
+use peer_base::os::open_files;
+use peer_base::os::procfs::{Proc, TcpRow, TcpState, set_sysctl};
 use rustix::event::{Timespec, epoll};
 use socket2::{Domain, Socket, Type};
 
@@ -16,8 +18,6 @@ use super::mounts;
 use super::move_socket::{option, set_option};
 use super::netlink::Netlink;
 use super::refusal::{of_id_map, of_namespaces};
-use crate::os::open_files;
-use crate::os::procfs::{Proc, TcpRow, TcpState, set_sysctl};
 
 const LOOPBACK: u32 = 1;
 /// The interface index of `eth0`. It is above the indices of the tunnel devices that some kernels create in every

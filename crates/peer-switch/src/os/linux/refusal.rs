@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path;
 
+use peer_base::os::procfs::{Proc, sysctl};
 use rustix::io::Errno;
 use rustix::thread::{CapabilitySet, capabilities};
-
-use crate::os::procfs::{Proc, sysctl};
 
 const UBUNTU: &str = "run `sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0`";
 const DOCKER: &str = "start the container with `--security-opt seccomp=unconfined --security-opt apparmor=unconfined` \

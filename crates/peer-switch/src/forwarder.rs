@@ -4,32 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddrV4;
 use std::time::Instant;
 
-use super::capture::Capture;
-use super::frame::{self, Fragments, Headers, PACKET, Segment, Tcp};
-use super::link::{Link, Queues};
-use crate::net::switched::protocol::{Hits, Traffic};
-use crate::net::switched::rule::{Effect, Hosts, Rule};
-use crate::net::switched::subnet::Subnet;
+use crate::capture::Capture;
+use crate::frame::{self, Fragments, Headers, PACKET, Segment, Tcp};
+use crate::link::{Link, Queues};
+use crate::protocol::{Hits, Traffic};
+use crate::rule::{Effect, Hosts, Rule};
+use crate::subnet::Subnet;
 
 /// The memory limit for delayed frames. Frames beyond the limit are dropped and counted as overload.
-pub(super) const HELD_BYTES: usize = 32 << 20;
+pub(crate) const HELD_BYTES: usize = 32 << 20;
 /// The bookkeeping overhead of one delayed frame, in bytes.
 const HELD_OVERHEAD: usize = 160;
 /// The segments that make a host reveal the sequence number that it expects, in the order in which to try them.
 ///
 /// A host answers an ACK that is outside its window, and no window contains both of these. Only an unfinished handshake
 /// needs the SYN. An established connection answers a SYN too, but only within `tcp_challenge_ack_limit`.
-pub(crate) const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segment::Syn];
+pub const PROBES: [Segment; 3] = [Segment::Ack(0), Segment::Ack(1 << 31), Segment::Syn];
 
 /// A callback that sends a frame to a host. It returns false if the host's buffer had no room for the frame.
 pub(crate) type Transmit<'a> = &'a mut dyn FnMut(u8, &[u8]) -> bool;
 /// The sending and the receiving host.
 type Pair = (u8, u8);
 
-pub(crate) struct Forwarder {
+pub struct Forwarder {
     subnet: Subnet,
     seed: u64,
-    pub(crate) hosts: Hosts,
+    pub hosts: Hosts,
     /// The active rules, keyed by rule number. Each has a count of the frames that it has matched.
     rules: BTreeMap<u64, (Rule, u64)>,
     links: BTreeMap<Pair, Link>,
@@ -41,7 +41,7 @@ pub(crate) struct Forwarder {
     /// The sources and destinations of the connections that were reset, and whether the source has got its RST.
     reset: BTreeMap<(SocketAddrV4, SocketAddrV4), bool>,
     fragments: Fragments,
-    pub(super) capture: Capture,
+    pub(crate) capture: Capture,
 }
 
 struct Held {
@@ -59,13 +59,13 @@ enum Fate {
 }
 
 impl Forwarder {
-    pub(crate) fn new(subnet: Subnet, seed: u64) -> Self {
+    pub fn new(subnet: Subnet, seed: u64) -> Self {
         let (hosts, rules, links, held, reset, fragments, capture) = Default::default();
         Self { subnet, seed, hosts, rules, links, held, held_bytes: 0, serial: 0, reset, fragments, capture }
     }
 
     /// Processes a frame that the host `from` has sent.
-    pub(crate) fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
+    pub fn receive(&mut self, from: u8, frame: &[u8], now: Instant, transmit: Transmit<'_>) {
         let Some(headers) = Headers::of(frame).map(|headers| self.fragments.with_ports(headers)) else { return };
         let ip = *headers.destination.ip();
         if let Some(to) = self.subnet.host(ip).filter(|to| self.hosts.contains(to)) {
@@ -119,12 +119,12 @@ impl Forwarder {
     }
 
     /// When the next delayed frame arrives.
-    pub(crate) fn next_arrival(&self) -> Option<Instant> {
+    pub fn next_arrival(&self) -> Option<Instant> {
         self.held.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Delivers the delayed frames that are due.
-    pub(crate) fn release(&mut self, now: Instant, transmit: Transmit<'_>) {
+    pub fn release(&mut self, now: Instant, transmit: Transmit<'_>) {
         while let Some(first) = self.held.first_entry().filter(|first| first.key().0 <= now) {
             let held = first.remove();
             self.arrive(held, transmit);
@@ -163,14 +163,14 @@ impl Forwarder {
     }
 
     /// Activates a rule, and returns its number.
-    pub(crate) fn inject(&mut self, rule: Rule) -> u64 {
+    pub fn inject(&mut self, rule: Rule) -> u64 {
         self.serial += 1;
         self.rules.insert(self.serial, (rule, 0));
         self.serial
     }
 
     /// Removes rules. Frames that those rules were delaying are rescheduled according to the remaining rules.
-    pub(super) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
+    pub(crate) fn heal(&mut self, numbers: &[u64], now: Instant, transmit: Transmit<'_>) -> Hits {
         let healed: Vec<_> = numbers.iter().filter_map(|number| self.rules.remove_entry(number)).collect();
         let delays = |effect: &Effect| effect.delay.or(effect.jitter).is_some() || effect.rate.is_some();
         let delaying: Vec<_> = healed.iter().map(|(_, (rule, _))| rule).filter(|rule| delays(&rule.effect)).collect();
@@ -192,7 +192,7 @@ impl Forwarder {
 
     /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends one
     /// of the [`PROBES`]. If the host answers, [`rejects`](Self::rejects) sends the RST.
-    pub(crate) fn reset(
+    pub fn reset(
         &mut self,
         host: u8,
         local: SocketAddrV4,
@@ -204,7 +204,7 @@ impl Forwarder {
         self.forge(host, &frame::segment(remote, local, probe), transmit);
     }
 
-    pub(super) fn has_sent_reset(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
+    pub(crate) fn has_sent_reset(&self, local: SocketAddrV4, remote: SocketAddrV4) -> bool {
         self.reset.get(&(local, remote)) == Some(&true)
     }
 
@@ -234,11 +234,11 @@ impl Forwarder {
         self.capture.add(&frame[PACKET..], Some("injected: reset"));
     }
 
-    pub(super) fn needs_small_frames(&self, host: u8) -> bool {
+    pub(crate) fn needs_small_frames(&self, host: u8) -> bool {
         self.rules.values().any(|(rule, _)| rule.needs_small_frames(host))
     }
 
-    pub(super) fn traffic(&self) -> Traffic {
+    pub(crate) fn traffic(&self) -> Traffic {
         let pairs = self.links.iter().map(|(pair, link)| (*pair, link.counts)).collect();
         let hits = self.rules.iter().map(|(number, (_, hits))| (*number, *hits)).collect();
         Traffic { pairs, hits, ..Traffic::default() }

@@ -7,9 +7,8 @@ use std::ffi::c_long;
 use std::io;
 use std::os::fd::RawFd;
 
+use peer_base::os::procfs::Proc;
 use rustix::io::Errno;
-
-use crate::os::procfs::Proc;
 
 const KCMP_FILE: c_long = 0;
 const KCMP_EPOLL_TFD: c_long = 7;

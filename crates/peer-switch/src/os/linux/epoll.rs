@@ -8,12 +8,12 @@ use std::io::{self, BufRead, BufReader};
 use std::os::fd::{AsRawFd, RawFd};
 use std::thread;
 
+use peer_base::os::open_files;
+use peer_base::os::procfs::Proc;
 use rustix::io::{dup2, fcntl_dupfd_cloexec};
 use socket2::Socket;
 
 use super::passing::copy_descriptor;
-use crate::os::open_files;
-use crate::os::procfs::Proc;
 
 #[derive(Clone, Copy)]
 pub(super) struct Registration {

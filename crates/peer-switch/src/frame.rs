@@ -8,24 +8,24 @@ use etherparse::{Ethernet2Header, IpNumber, Ipv4HeaderSlice, PacketBuilder, TcpH
 
 /// The Ethernet address that all hosts share. The switch forwards by IP address, so hosts do not need ARP. This matters
 /// because all namespaces share one small kernel ARP table, which 33 connected nodes would fill.
-pub(super) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
+pub(crate) const MAC: [u8; 6] = [0x02, 0, 0, 0, 0, 1];
 const VIRTIO_HEADER: usize = 10;
 /// The offset of the IP packet within a frame.
-pub(super) const PACKET: usize = VIRTIO_HEADER + Ethernet2Header::LEN;
-pub(super) const LONGEST: usize = PACKET + u16::MAX as usize;
+pub(crate) const PACKET: usize = VIRTIO_HEADER + Ethernet2Header::LEN;
+pub(crate) const LONGEST: usize = PACKET + u16::MAX as usize;
 
 /// What the switch needs to know about a frame. A port is 0 if the frame has none.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Headers {
-    pub(crate) source: SocketAddrV4,
-    pub(crate) destination: SocketAddrV4,
-    pub(super) tcp: Option<Tcp>,
+pub struct Headers {
+    pub source: SocketAddrV4,
+    pub destination: SocketAddrV4,
+    pub(crate) tcp: Option<Tcp>,
     /// The IP identification of the datagram, if this frame is a fragment.
     datagram: Option<u16>,
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Tcp {
+pub(crate) enum Tcp {
     Open,
     Reset,
     /// A segment that neither opens nor resets a connection. Holds the sequence number that the sender expects next.
@@ -33,7 +33,7 @@ pub(super) enum Tcp {
 }
 
 impl Headers {
-    pub(crate) fn of(frame: &[u8]) -> Option<Self> {
+    pub fn of(frame: &[u8]) -> Option<Self> {
         let packet = frame.get(PACKET..)?;
         let ip = Ipv4HeaderSlice::from_slice(packet).ok()?;
         let payload = &packet[ip.slice().len()..];
@@ -59,7 +59,7 @@ impl Headers {
         Some(Self { source, destination: SocketAddrV4::new(ip.destination_addr(), to), tcp, datagram })
     }
 
-    pub(super) fn ports(&self) -> [u16; 2] {
+    pub(crate) fn ports(&self) -> [u16; 2] {
         [self.source.port(), self.destination.port()]
     }
 }
@@ -67,12 +67,12 @@ impl Headers {
 /// The headers of recent first fragments. Only the first fragment of a datagram contains the ports, so later fragments
 /// look them up here.
 #[derive(Default)]
-pub(super) struct Fragments(VecDeque<Headers>);
+pub(crate) struct Fragments(VecDeque<Headers>);
 
 impl Fragments {
     const KEPT: usize = 1024;
 
-    pub(super) fn with_ports(&mut self, headers: Headers) -> Headers {
+    pub(crate) fn with_ports(&mut self, headers: Headers) -> Headers {
         let key = |it: &Headers| (it.datagram, *it.source.ip(), *it.destination.ip());
         match (headers.datagram, headers.ports()) {
             (None, _) => headers,
@@ -88,14 +88,14 @@ impl Fragments {
 
 /// The kind of a TCP segment that the switch sends itself, with its sequence number.
 #[derive(Clone, Copy)]
-pub(crate) enum Segment {
+pub enum Segment {
     Syn,
     Ack(u32),
     Rst(u32),
 }
 
 /// Builds a TCP segment without data.
-pub(crate) fn segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
+pub fn segment(from: SocketAddrV4, to: SocketAddrV4, kind: Segment) -> Vec<u8> {
     let ip = PacketBuilder::ethernet2(MAC, MAC).ipv4(from.ip().octets(), to.ip().octets(), 64);
     let tcp = |sequence| ip.tcp(from.port(), to.port(), sequence, 0);
     let mut frame = vec![0; VIRTIO_HEADER];

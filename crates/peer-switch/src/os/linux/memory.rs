@@ -6,8 +6,9 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;
 
+use peer_base::os::procfs::Proc;
+
 use super::descriptors::Table;
-use crate::os::procfs::Proc;
 
 /// Holds the memory files of the processes that are no longer dumpable, keyed by pid.
 #[derive(Default)]

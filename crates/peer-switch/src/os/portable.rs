@@ -17,7 +17,7 @@ pub(crate) fn redirect_process(
     refused()
 }
 
-pub(crate) fn redirect_thread() -> io::Result<()> {
+pub fn redirect_thread() -> io::Result<()> {
     refused()
 }
 

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 
-use super::forwarder::{Forwarder, PROBES};
-use super::frame;
-use crate::net::switched::protocol::{self, Request, SWITCH, Setup, Traffic};
-use crate::net::switched::rule::{Hosts, Rule};
-use crate::net::switched::subnet::{CLIENT, NODES, host_name};
-use crate::os::{self, network::Fabric};
+use crate::forwarder::{Forwarder, PROBES};
+use crate::frame;
+use crate::os::{self, Fabric};
+use crate::protocol::{self, Request, SWITCH, Setup, Traffic};
+use crate::rule::{Hosts, Rule};
+use crate::subnet::{CLIENT, NODES, host_name};
 
 /// How many frames of one host are read before the next host has its turn.
 const BATCH: usize = 32;
@@ -27,13 +27,13 @@ const BACKLOG: usize = 16_384;
 const LONGEST_WAIT: Duration = Duration::from_millis(100);
 
 /// Turns this process into a switch if it was started as one. Its standard input is a socket to the origin.
-pub(crate) fn serve_if_asked(args: &[OsString]) {
+pub fn serve_if_asked(args: &[OsString]) {
     if args.len() == 2 && args[1] == SWITCH {
         if let Err(error) = serve() {
             // Writing fails if the origin has exited.
             let _ = write!(io::stderr(), "{error}");
         }
-        os::exit_now(1);
+        peer_base::os::exit_now(1);
     }
 }
 
@@ -135,7 +135,7 @@ impl Switch {
             Request::Socket { host, arguments } => {
                 let socket = self.fabric.socket(host, arguments, self.setup.id);
                 protocol::send(origin, &socket.as_ref().map(drop).map_err(|it| it.raw_os_error().unwrap_or_default()))?;
-                socket.map_or(Ok(()), |socket| os::network::send_socket(origin, &socket))
+                socket.map_or(Ok(()), |socket| os::send_socket(origin, &socket))
             }
             Request::Inject(rule) => {
                 let number = self.forwarder.inject(rule);

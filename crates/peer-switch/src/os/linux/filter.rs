@@ -31,7 +31,7 @@ const RULES: [Rule; 6] = [
 
 /// Intercepts every socket system call that takes an address. This applies to the calling thread, and to the threads
 /// and child processes that it starts later.
-pub(crate) fn redirect_thread() -> io::Result<()> {
+pub fn redirect_thread() -> io::Result<()> {
     if is_installed() {
         return Ok(());
     }

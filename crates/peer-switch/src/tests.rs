@@ -3,11 +3,11 @@
 use std::net::SocketAddrV4;
 use std::time::{Duration, Instant};
 
-use super::forwarder::{Forwarder, HELD_BYTES};
-use super::frame::{self, Headers, PACKET};
-use crate::net::switched::protocol::Counts;
-use crate::net::switched::rule::{Effect, Rule};
-use crate::net::switched::subnet::Subnet;
+use crate::forwarder::{Forwarder, HELD_BYTES};
+use crate::frame::{self, Headers, PACKET};
+use crate::protocol::Counts;
+use crate::rule::{Effect, Rule};
+use crate::subnet::Subnet;
 
 const SUBNET: Subnet = Subnet(1);
 const MS: Duration = Duration::from_millis(1);

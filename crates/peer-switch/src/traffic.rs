@@ -2,17 +2,17 @@
 
 use std::fmt::Display;
 
-use super::protocol::{Counts, Setup, Traffic};
+use crate::protocol::{Counts, Setup, Traffic};
 
 /// The name of the bundle file that lists the traffic of all host pairs.
-pub(super) const FILE: &str = "network.txt";
+pub const FILE: &str = "network.txt";
 /// The maximum number of host pairs in a report. It is enough for all pairs among five nodes and the test.
 const PAIRS: usize = 30;
 
 /// A function that returns the display name of a host.
 type Shown<'a> = &'a dyn Fn(u8) -> String;
 
-pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool, shown: Shown<'_>) -> String {
+pub fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_own: bool, shown: Shown<'_>) -> String {
     let since = if is_own { "" } else { " since its group began" };
     if traffic.pairs.is_empty() {
         return format!("the network {subnet} carried no frames{since}");
@@ -21,7 +21,7 @@ pub(super) fn summary(traffic: &Traffic, Setup { subnet, seed, .. }: Setup, is_o
 }
 
 /// Formats a table of up to `most` host pairs. If there are more, pairs that have lost frames are preferred.
-pub(super) fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
+pub fn table(traffic: &Traffic, most: usize, shown: Shown<'_>) -> String {
     let hosts = traffic.pairs.keys().flat_map(|(from, to)| [from, to]).chain(traffic.unread.keys());
     let width = hosts.map(|host| shown(*host).chars().count()).fold(5, usize::max);
     let row = |from: &str, to: &str, [passed, dropped, overload]: [&dyn Display; 3]| {

@@ -1,0 +1,36 @@
+//! The test networks of the `peer` library. Each host of a network has its own namespaces, and a *switch* process
+//! forwards, drops and delays the frames between them.
+//!
+//! The origin starts its own executable as the switch, which calls [`serve_if_asked`] before `main`. The module `network`
+//! has the origin's handle to it. This crate also replaces `connect`, `bind` and the sending functions of the C library,
+//! so that the test's own sockets can reach the hosts. Use it only through `peer`: its own interface changes without
+//! notice.
+
+mod capture;
+#[doc(hidden)]
+pub mod forward;
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod forwarder;
+#[doc(hidden)]
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
+pub mod frame;
+mod link;
+#[doc(hidden)]
+pub mod network;
+#[doc(hidden)]
+mod os;
+#[doc(hidden)]
+pub mod protocol;
+#[doc(hidden)]
+pub mod rule;
+mod serve;
+#[doc(hidden)]
+pub mod subnet;
+#[cfg(test)]
+mod tests;
+#[doc(hidden)]
+pub mod traffic;
+
+pub use os::redirect_thread;
+pub use serve::serve_if_asked;
