@@ -78,10 +78,7 @@ pub use line_wait::{LinePattern, LineWait};
 pub(crate) use restart::{restart_process, run_each};
 pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
-#[cfg(feature = "harness")]
-pub(crate) use timeline::ActivityKind;
 #[cfg(feature = "test")]
 pub(crate) use {
-    backtraces::attach, condition::come_to_rest, condition::look_for_end, describe::Description, handle::AfterRestart,
-    leaks::remove_host,
+    backtraces::attach, condition::come_to_rest, condition::look_for_end, handle::AfterRestart, leaks::remove_host,
 };

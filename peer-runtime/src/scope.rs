@@ -46,10 +46,9 @@ pub use test_output::{TestWriter, test_writer};
 #[cfg(feature = "test")]
 pub(crate) use {
     conclusion::{Conclusion, Occasion},
-    console::{Line, LineKind, Show},
+    console::Show,
     current::{find_plain_tests, has_entered, mark_thread_of_test, root},
     handle::Attachment,
-    panics::Panicked,
     program::{end_by_harness, let_harness_end},
     settle::{settle, settle_fully, settle_test, unknown_crash},
     stale::stale_handles,

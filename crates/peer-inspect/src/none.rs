@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::node_id::NodeId;
+use peer_base::diag::trace::Trace;
 use peer_base::os::crash_notice::CrashNotice;
 use peer_base::os::stack_copy::ProcessCopy;
 
@@ -49,13 +50,8 @@ impl Stacks {
     }
 
     /// Returns no running remote functions.
-    pub fn running(&self, _: &Functions) -> Vec<(String, String, String)> {
+    pub fn running(&self, _: &Functions) -> Vec<(String, String, Trace)> {
         Vec::new()
-    }
-
-    /// Returns an empty text.
-    pub fn text(&self) -> String {
-        String::new()
     }
 }
 

@@ -56,6 +56,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::trace::Trace;
 use peer_base::util::timeouts::{Deadline, STOPPED};
 
 /// How long the origin may spend reading the tasks of all nodes after a test fails. This fits within the grace period
@@ -114,7 +115,7 @@ impl Stacks {
     }
 
     /// Returns the remote functions that are running, each as node name, function path and current source location.
-    pub fn running(&self, functions: &Functions) -> Vec<(String, String, String)> {
+    pub fn running(&self, functions: &Functions) -> Vec<(String, String, Trace)> {
         self.0.threads().flat_map(|(node, threads)| running::running(&node.id.name, threads, functions)).collect()
     }
 
@@ -131,11 +132,6 @@ impl Stacks {
     /// Whether no node was sampled.
     pub fn is_empty(&self) -> bool {
         self.0.nodes.is_empty()
-    }
-
-    /// Formats the stacks of all nodes as text. The text is empty if there are no stacks.
-    pub fn text(&self) -> String {
-        self.nodes().iter().map(listing::text).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -204,10 +200,11 @@ pub fn describe(crash: &Sample) -> CrashReport {
     let status = |name| crash.status.get(name).unwrap_or("unknown");
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
-    text.extend(frames.iter().map(listing::line));
+    text.extend(frames.iter().map(StackFrame::listed));
+    let all = frames.iter().filter_map(|frame| Location::parse(frame.location.as_ref()?)).collect();
     let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
     let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| Location::parse(it.location.as_ref()?));
-    CrashReport { place: place::place(frames), details: text, is_overflow: false, location }
+    CrashReport { place: place::place(frames), details: text, is_overflow: false, location, frames: all }
 }
 
 /// Returns the frames of the sample's first thread.

@@ -1,5 +1,7 @@
 //! The threads and tasks of a node, as plain data for reports.
 
+use serde::Serialize;
+
 use std::time::Instant;
 
 use peer_base::diag::libraries::Unrecognised;
@@ -7,7 +9,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
 
 /// The threads and tasks of one node.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct NodeStacks {
     /// The name of the node.
     pub node: String,
@@ -32,7 +34,7 @@ impl NodeStacks {
 }
 
 /// Threads or tasks that have the same frames.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Stack {
     /// `thread` or `task`.
     pub kind: &'static str,

@@ -1,7 +1,9 @@
 //! An injected fault that lasts for a period of time, such as a partition. Reports show it as a band on the timeline.
 
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
+
+use super::timeline::BandSpan;
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
@@ -13,18 +15,6 @@ struct BandRecord {
     nodes: Vec<String>,
     begun: Instant,
     ended: OnceLock<Instant>,
-}
-
-/// A snapshot of a fault band, for a report.
-#[derive(Clone, Debug)]
-pub(crate) struct BandSpan {
-    pub(crate) text: String,
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
-    pub(crate) nodes: Vec<String>,
-    /// When the fault began, relative to the start of the test attempt.
-    pub(crate) at: Duration,
-    pub(crate) took: Duration,
-    pub(crate) is_healed: bool,
 }
 
 impl FaultBand {

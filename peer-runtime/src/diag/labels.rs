@@ -5,10 +5,12 @@
 //! may match on the text of an error, so the error must keep the node name. Second, an error can reach a report
 //! embedded in other text: through `unwrap`, inside another error, or from another node.
 
+use serde::Serialize;
+
 use peer_base::diag::node_id::NodeId;
 
 /// The names and labels of a test's nodes.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Labels(Vec<NodeId>);
 
 impl Labels {

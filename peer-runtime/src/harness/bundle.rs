@@ -3,16 +3,15 @@
 //!
 //! The path of a bundle is `<target>/peer-dumps/<run>/<executable>/<test>`.
 
-mod cores;
+pub(crate) mod cores;
 mod files;
 pub(crate) mod github;
 pub(crate) mod index;
-mod page;
+pub(crate) mod page;
 mod run;
 pub(crate) mod sources;
 mod write;
 
-pub(crate) use cores::Core;
-pub(crate) use files::{FileEntry, Files};
+pub(crate) use files::Files;
 pub(crate) use run::{executable, is_wanted};
-pub(crate) use write::{Bundle, crash_dump_name};
+pub(crate) use write::Bundle;

@@ -29,5 +29,5 @@ pub use status::TestStatus;
 pub(crate) use synchronous::drive;
 pub use synchronous::synchronous;
 pub(crate) use test::Each;
-pub use test::{Body, Leaks, ShouldPanic, TESTS, Test};
+pub use test::{Body, Leaks, TESTS, Test};
 pub(crate) use test::{is_test_executable, tests};

@@ -14,7 +14,7 @@ use super::outcome::{Consequences, Ended, Problem};
 use super::plain_test::ended;
 use super::report;
 use crate::api::options::Crashes;
-use crate::api::warning::{Policy, Warning};
+use crate::api::warning::Policy;
 use crate::os;
 use crate::scope::{self, Occasion, Scope};
 use crate::util::cargo;
@@ -142,8 +142,8 @@ fn print(Consequences { problem, warnings }: Consequences) {
     warnings.into_iter().for_each(|line| report::print_note("", &Note::Caveat(line)));
     let (lines, hint) = match problem {
         None => return,
-        Some(Problem::UnnoticedCrash(exits)) => (exits.iter().map(ToString::to_string).collect(), None),
-        Some(Problem::Warned { lines, kinds }) => (lines, Some(Warning::hint(&kinds))),
+        Some(Problem::UnnoticedCrash(exits)) => (exits.into_iter().map(|exit| exit.text).collect(), None),
+        Some(Problem::Warned { lines, hint }) => (lines, Some(hint)),
         Some(problem) => (vec![problem.to_string()], None),
     };
     let lines = lines.into_iter().map(|line| format!("{line}; no test expected this, so the run fails"));

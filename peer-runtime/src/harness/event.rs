@@ -5,8 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use super::declare::Test;
-use super::outcome::{AttemptOutcome, Blocked, Verdict};
+use super::outcome::{Blocked, Finished, Report, Verdict};
 use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
 
@@ -34,46 +33,9 @@ pub(crate) struct Running {
     pub(crate) scope: Scope,
 }
 
-/// The result of one round of a test, or of a hook that did not pass.
-pub(crate) struct Finished {
-    pub(crate) name: String,
-    /// The declaration of the test. `None` for a hook and for a plain test.
-    pub(crate) test: Option<&'static Test>,
-    /// Whether the test is a plain `#[test]`, which libtest runs itself.
-    pub(crate) is_plain: bool,
-    pub(crate) verdict: Verdict,
-    /// All attempts. Empty if the test did not run. For attempts before the last one, the peer snapshots are discarded
-    /// and only the end of the output is kept.
-    pub(crate) attempts: Vec<AttemptOutcome>,
-    /// The number of this round, starting at 1.
-    pub(crate) round: u32,
-    /// The maximum number of rounds. It is 1 without `repeat`.
-    pub(crate) rounds: u32,
-    /// How many tests of the run have a result by now.
-    pub(crate) done: usize,
-}
-
-impl Finished {
-    /// Creates the result of a test or a hook that has a single round.
-    pub(crate) fn new(
-        name: &str,
-        test: Option<&'static Test>,
-        verdict: Verdict,
-        attempts: Vec<AttemptOutcome>,
-    ) -> Self {
-        Self { name: name.to_owned(), test, is_plain: false, verdict, attempts, round: 1, rounds: 1, done: 0 }
-    }
-
-    pub(crate) fn kind(&self) -> UnitKind {
-        if self.test.is_some() { UnitKind::Test } else { UnitKind::Hook }
-    }
-
-    /// The attempt that determines the verdict: the last attempt that was not skipped, or the very last attempt if all
-    /// were skipped.
-    pub(crate) fn decisive(&self) -> Option<&AttemptOutcome> {
-        let skipped =
-            |attempt: &&AttemptOutcome| attempt.problem.as_ref().is_some_and(super::outcome::Problem::is_skip);
-        self.attempts.iter().rev().find(|attempt| !skipped(attempt)).or(self.attempts.last())
+impl UnitKind {
+    pub(crate) fn of(report: &Report) -> Self {
+        if report.test().is_some() { Self::Test } else { Self::Hook }
     }
 }
 
@@ -148,8 +110,8 @@ pub(crate) enum Event {
     /// An attempt of a test failed, and the test will be retried. The value holds only the failed attempt, with all its
     /// evidence.
     Retried(Box<Finished>),
-    /// A round of a test has a result, or a hook did not pass.
-    UnitFinished(Box<Finished>),
+    /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a result by now.
+    UnitFinished { finished: Box<Finished>, done: usize },
     /// The last event of a run.
     RunFinished(Summary),
     /// A test has called `exit`. `running` names the tests and hooks that were running at that time. Once the reporter

@@ -24,10 +24,11 @@ use self::role::Role;
 use self::running::PlainTest;
 use super::declare::BodyError;
 use super::event::Note;
-use super::outcome::{PanicProblem, Problem};
+use super::outcome::{self, PanicProblem, Problem};
 use super::{ending, report};
 use crate::process::client;
 use crate::scope::{self, Scope};
+use peer_base::diag::location::Location;
 
 thread_local! {
     static TEST: RefCell<Option<PlainTest>> = const { RefCell::new(None) };
@@ -123,8 +124,14 @@ fn settle() {
 /// Handles a panic. Always returns false, so that the previous panic hook prints the panic and libtest captures that
 /// output.
 fn panicked(record: &Record) -> bool {
-    let (message, location) = (record.message.clone(), Some(record.location.clone()));
-    let problem = Problem::Panicked(PanicProblem { message, at: Some(SystemTime::now()), location, recorded: None });
+    let (message, location) = (record.message.clone(), Location::parse(&record.location));
+    let problem = Problem::Panicked(PanicProblem {
+        message,
+        at: Some(SystemTime::now()),
+        location,
+        number: None,
+        backtrace: None,
+    });
     let is_test = with_test(|test| test.panicked(problem)).is_some();
     // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its threads can be
     // recognized because they have entered a scope.
@@ -144,7 +151,7 @@ fn returned(failure: &Failure) {
         // Count the failure only if it is printed as the test's result. The test may also log a failure that it has
         // handled.
         if thread::prints_result() {
-            test.may_have_failed(Problem::Returned(BodyError::of_failure(failure)));
+            test.may_have_failed(outcome::returned(BodyError::of_failure(failure)));
         }
     });
 }

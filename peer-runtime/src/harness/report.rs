@@ -5,6 +5,8 @@
 
 #[cfg(feature = "harness")]
 mod bundle;
+#[cfg(feature = "harness")]
+mod bundle_texts;
 mod exit_guard;
 #[cfg(feature = "harness")]
 mod human;
@@ -29,6 +31,8 @@ mod progress;
 mod render;
 #[cfg(feature = "harness")]
 mod reporter;
+#[cfg(feature = "harness")]
+mod result_json;
 #[cfg(feature = "harness")]
 mod running;
 #[cfg(feature = "harness")]

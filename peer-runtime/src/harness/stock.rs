@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use peer_base::util::name;
 
-use super::declare::{self, Repeat, ShouldPanic, TESTS, Test};
-use super::event::{Event, Finished, events};
-use super::outcome::Verdict;
+use super::declare::{self, Repeat, TESTS, Test};
+use super::event::{Event, events};
+use super::outcome::{Report, ShouldPanic, Verdict};
 use super::plan::{self, Branch};
 use super::report::{self, Libtest};
 use super::run::{self, Cancel, Options};
@@ -87,8 +87,8 @@ fn run_and_report(
             // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the run has abandoned
             // still holds a sender, which keeps the channel open.
             let is_last = matches!(event, Event::RunFinished(_));
-            if let Event::UnitFinished(finished) = &event {
-                deciding = Deciding::choose(deciding, Deciding::of(finished));
+            if let Event::UnitFinished { finished, .. } = &event {
+                deciding = Deciding::choose(deciding, Deciding::of(&finished.report));
             }
             reporter.event(event);
             if is_last {
@@ -110,11 +110,11 @@ struct Deciding {
 }
 
 impl Deciding {
-    fn of(finished: &Finished) -> Self {
-        let is_test = finished.test.is_some();
-        let problem = finished.decisive().and_then(|attempt| attempt.problem.as_ref());
+    fn of(report: &Report) -> Self {
+        let is_test = report.test().is_some();
+        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
         Self {
-            verdict: finished.verdict.clone(),
+            verdict: report.verdict.clone(),
             is_test,
             // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a panic of a
             // hook.

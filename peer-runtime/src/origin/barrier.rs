@@ -9,7 +9,7 @@ use peer_node::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict,
 use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::incarnation::Incarnation;
-use super::timeline::ActivityKind;
+use crate::diag::timeline::ActivityKind;
 
 /// The bytes of a frame that are reserved for a barrier message apart from its error text and console output. The frame
 /// limit is always at least 4,096 bytes, so there is room left for the text.

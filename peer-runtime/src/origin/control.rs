@@ -27,11 +27,11 @@ use super::kind::{Dialect, PeerKind};
 use super::life::Order;
 use super::readiness::Readiness;
 use super::state_machine::{Action, Event, Request, Rules, StateMachine};
-use super::timeline::ActivityKind;
 use super::{condition, down, erlang, leaks, post_mortem, stopping};
 use crate::api::ending::{self, Cause, Ending};
 use crate::api::options::{Exec, Shutdown, Signal};
 use crate::diag::state::PeerState;
+use crate::diag::timeline::ActivityKind;
 use crate::process::client::Spawned;
 use crate::protocol::link::tcp::Listener;
 

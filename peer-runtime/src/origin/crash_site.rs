@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::location::Location;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::Deadline;
@@ -118,18 +119,17 @@ impl CrashSite {
         Some(Explanation { text, location, is_crash_site: said.is_none() && matches!(*site, Site::Known(_)) })
     }
 
-    /// Returns the details that a crash dump shows in addition to the crash location.
-    pub(super) fn details(&self) -> String {
+    /// Returns the details that a crash dump shows in addition to the crash location, and the source locations in them.
+    pub(super) fn details(&self) -> (String, Vec<Location>) {
         match &*self.site.lock() {
-            Site::Known(report) => report.details.clone(),
-            _ => String::new(),
+            Site::Known(report) => (report.details.clone(), report.frames.clone()),
+            _ => Default::default(),
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use peer_base::diag::location::Location;
     use peer_base::diag::reason::Reason;
 
     use super::*;

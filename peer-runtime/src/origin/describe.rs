@@ -4,7 +4,6 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::node_id::NodeId;
 use peer_base::util::sanitize;
 use peer_base::util::timeouts;
 
@@ -12,6 +11,8 @@ use super::address;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallInFlight;
 use crate::api::options::StartOptions;
+use crate::diag::description::Description;
+use crate::diag::explanation::explained;
 use crate::diag::state::PeerState;
 
 #[cfg(feature = "harness")]
@@ -35,33 +36,6 @@ pub(crate) struct Snapshot {
     last_err: Option<(Arc<str>, Instant)>,
     /// The barriers at which the peer was waiting, and for how long.
     barriers: Vec<(String, Duration)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Description {
-    pub(crate) id: NodeId,
-    /// The full name, `name@host`.
-    pub(crate) node: String,
-    /// The process id, and the host if it is another machine.
-    pub(crate) process: String,
-    /// The state of the peer at the time of the snapshot, and whether the peer was paused.
-    pub(crate) state: String,
-    pub(crate) is_running: bool,
-    /// Why the peer crashed, if it did.
-    pub(crate) crash: Option<String>,
-    /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread that crashed.
-    pub(crate) crash_details: String,
-    pub(crate) calls: Vec<String>,
-    /// The last remote function that returned an `Err`, and how long ago it returned.
-    pub(crate) last_err: Option<String>,
-    /// The barriers at which the peer was waiting, and for how long.
-    pub(crate) barriers: Vec<String>,
-    pub(crate) command_line: String,
-    /// The options that are not the defaults; `{}` if there are none.
-    pub(crate) options: String,
-    /// A hint on how to reach the peer, if its host has its own network.
-    pub(crate) network: Option<String>,
-    pub(crate) output: String,
 }
 
 impl Snapshot {
@@ -147,17 +121,24 @@ pub(super) fn command_line(peer: &Incarnation) -> String {
 /// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
 pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
     let host = address::other_host(peer).map(|host| format!(" on {host}")).unwrap_or_default();
+    let (crash, crash_location) = match state {
+        PeerState::Down(reason) if peer.has_crashed() => {
+            let explanation = peer.explanation(reason);
+            (Some(explained(reason, explanation.as_ref())), explanation.and_then(|it| it.location))
+        }
+        _ => (None, None),
+    };
+    let (crash_details, crash_frames) = peer.crash_site.details();
     Description {
         id: peer.identity.id(),
         node: peer.identity.node(),
         process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),
         is_running: *state == PeerState::Running,
-        crash: match state {
-            PeerState::Down(reason) if peer.has_crashed() => Some(peer.explain(reason)),
-            _ => None,
-        },
-        crash_details: peer.crash_site.details(),
+        crash,
+        crash_location,
+        crash_frames,
+        crash_details,
         calls: Vec::new(),
         last_err: None,
         barriers: Vec::new(),
@@ -166,37 +147,9 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         options: sanitize::without_cookies(&StartOptions { name: None, ..(*peer.identity.given).clone() }.to_string()),
         network: address::loopback_hint(peer),
         output: peer.console.tail().lines(LINES),
-    }
-}
-
-impl Description {
-    /// Returns the peer's full name, preceded by its label if it has one.
-    pub(crate) fn title(&self) -> String {
-        self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
-    }
-
-    /// Returns the description without the peer's output. For a running peer, the command line is omitted too.
-    pub(crate) fn head(&self) -> String {
-        let Self { process, state, command_line, options, calls, last_err, barriers, .. } = self;
-        let barriers = barriers.iter().map(|barrier| format!("  at barrier:   {barrier}\n"));
-        let calls = calls.iter().map(|call| format!("  in call:      {call}\n"));
-        let last_err = last_err.iter().map(|call| format!("  last `Err`:   {call}\n"));
-        let doing: String = barriers.chain(calls).chain(last_err).collect();
-        let options = if options == "{}" { String::new() } else { format!("  options:      {options}\n") };
-        let command = if self.is_running { String::new() } else { format!("  command line: {command_line}\n") };
-        let network = self.network.as_ref().map(|hint| format!("  network:      {hint}\n")).unwrap_or_default();
-        format!("{} ({process}): {state}\n{doing}{command}{options}{network}", self.title())
-    }
-}
-
-impl fmt::Display for Description {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.head())?;
-        if self.output.is_empty() {
-            return Ok(());
-        }
-        f.write_str("  last output:\n")?;
-        self.output.lines().try_for_each(|line| writeln!(f, "    | {line}"))
+        activities: Vec::new(),
+        limits: None,
+        is_foreign: false,
     }
 }
 

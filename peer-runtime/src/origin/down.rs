@@ -9,7 +9,6 @@ use peer_base::util::timeouts::display;
 use super::describe::describe;
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
-use super::timeline::ActivityKind;
 use crate::api::ending::{Cause, Ending};
 use crate::api::incident::Incident;
 use crate::api::options::{PeerDown, Shutdown};
@@ -18,6 +17,7 @@ use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Bond, Traits};
 use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
+use crate::diag::timeline::ActivityKind;
 
 /// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that started the peer learns
 /// of the end as a failed start.

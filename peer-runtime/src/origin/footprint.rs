@@ -1,7 +1,7 @@
 //! Information for finding the files that a peer may have left behind.
 
 use std::path::PathBuf;
-use std::time::{Instant, SystemTime};
+use std::time::SystemTime;
 
 use peer_base::util::name;
 use peer_base::util::timeouts::FILE_TIME;
@@ -20,8 +20,6 @@ pub(crate) struct Footprint {
     /// The peer's host and its directory on that host, if the option `on` is set.
     pub(crate) far: Option<(HostLease, PathBuf)>,
     pub(crate) state: PeerState,
-    /// The time at which the peer was in `state`.
-    pub(crate) at: Instant,
     /// A lower bound for the modification time of any file that the peer wrote.
     pub(crate) since: SystemTime,
     pub(crate) program: PathBuf,
@@ -37,7 +35,7 @@ pub(crate) struct Footprint {
 }
 
 impl Footprint {
-    pub(super) fn of(peer: &Incarnation, state: PeerState, at: Instant) -> Self {
+    pub(super) fn of(peer: &Incarnation, state: PeerState) -> Self {
         let mut directory = std::env::current_dir().unwrap_or_default();
         directory.extend(&peer.identity.options.current_dir);
         let values = peer.identity.options.env.iter().filter_map(|(_, value)| match value {
@@ -59,7 +57,6 @@ impl Footprint {
             shares_output: !peer.identity.options.relays_console(),
             far: peer.identity.host_lease().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
             state,
-            at,
             since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,
             program: peer.identity.command_line.first().map(PathBuf::from).unwrap_or_default(),
             named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),

@@ -13,8 +13,8 @@ use serde::Serialize;
 use super::erlang_peer::ErlangPeer;
 use super::incarnation::Incarnation;
 use super::kind::{Dialect, PeerKind};
-use super::timeline::ActivityKind;
 use crate::api::options::Input;
+use crate::diag::timeline::ActivityKind;
 
 /// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;

@@ -2,7 +2,6 @@
 //! history, so a passing test formats none of it.
 
 use std::collections::VecDeque;
-use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,13 +10,14 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 
 use super::pending_calls::QUESTION;
+use crate::diag::timeline::ActivityKind;
 
 /// Maximum number of activities kept for each peer. The oldest activities are dropped first.
 const KEPT: usize = 2_000;
 
 #[derive(Default)]
 pub(super) struct History {
-    newest: Mutex<VecDeque<Activity>>,
+    newest: Mutex<VecDeque<Done>>,
     /// The lifetimes of the peer's earlier processes that crashed.
     crashed: Mutex<Vec<Range<Instant>>>,
     /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may be running a function
@@ -27,24 +27,11 @@ pub(super) struct History {
 
 /// Something that a peer did, and for how long.
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle shows the times"))]
-pub(crate) struct Activity {
-    pub(crate) kind: ActivityKind,
+pub(super) struct Done {
+    pub(super) kind: ActivityKind,
     pub(super) name: Arc<str>,
-    pub(crate) since: Instant,
-    pub(crate) took: Duration,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ActivityKind {
-    Boot,
-    Call,
-    Cast,
-    Barrier,
-    /// The peer went down. The name of the activity is the exit reason.
-    End,
-    /// An earlier process of the peer crashed.
-    Crash,
+    pub(super) since: Instant,
+    pub(super) took: Duration,
 }
 
 impl History {
@@ -63,7 +50,7 @@ impl History {
         // Record an exit with a duration of zero. The origin may learn of the exit only after the test has failed, and
         // the test's timeline omits activities that end after its failure.
         let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
-        all.push_back(Activity { kind, name, since, took });
+        all.push_back(Done { kind, name, since, took });
     }
 
     /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time span during which
@@ -84,21 +71,7 @@ impl History {
         self.crashed.lock().iter().any(|life| life.contains(&at))
     }
 
-    pub(super) fn all(&self) -> Vec<Activity> {
+    pub(super) fn all(&self) -> Vec<Done> {
         self.newest.lock().iter().cloned().collect()
-    }
-}
-
-impl fmt::Display for Activity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { kind, name, .. } = self;
-        match kind {
-            ActivityKind::Boot => f.write_str("booted"),
-            ActivityKind::Call => write!(f, "call `{name}`"),
-            ActivityKind::Cast => write!(f, "cast `{name}`"),
-            ActivityKind::Barrier => write!(f, "barrier `{name}`"),
-            ActivityKind::Crash => write!(f, "crashed: {name}"),
-            ActivityKind::End => write!(f, "down: {name}"),
-        }
     }
 }

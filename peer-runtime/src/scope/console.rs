@@ -1,15 +1,15 @@
 //! The console of a scope: the output of its peers, split into lines that each carry the peer's name.
 
 use std::collections::HashMap;
-use std::fmt;
 use std::io::Write;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
 
+use crate::diag::line::{Line, LineKind};
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
 
@@ -23,41 +23,6 @@ const KEPT: usize = 16 << 20;
 const OVERHEAD: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Line {
-    /// The time of the line, relative to the start of its scope.
-    pub(crate) at: Duration,
-    /// The name of the node, or an empty string if the line belongs to no node.
-    pub(crate) node: String,
-    pub(crate) text: String,
-    /// Whether the line was already displayed live, so that a report need not repeat it.
-    pub(crate) is_shown: bool,
-    pub(crate) kind: LineKind,
-}
-
-/// Who wrote a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LineKind {
-    /// Output of a peer, or part of a panic message from the test.
-    Output,
-    /// A note written by this crate.
-    Note,
-    /// A note written by this crate about a fault that the test injected.
-    Fault,
-}
-
-impl Line {
-    pub(crate) fn bytes(&self) -> usize {
-        self.node.len() + " | ".len() + self.text.len()
-    }
-}
-
-impl fmt::Display for Line {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.node.is_empty() { f.write_str(&self.text) } else { write!(f, "{} | {}", self.node, self.text) }
-    }
-}
 
 pub(crate) struct Console {
     since: Instant,

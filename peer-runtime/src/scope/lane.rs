@@ -10,6 +10,7 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
 
+use crate::diag::timeline::TestActivity;
 use crate::util::bounded_log::BoundedLog;
 
 /// The memory limit for recorded lines, in bytes. The oldest lines are dropped first.
@@ -21,20 +22,6 @@ const LONGEST_LINE: usize = 16 << 10;
 const SERIES: usize = 500;
 /// The maximum length of an attempt's recorded result. Longer results are truncated.
 const LONGEST_RESULT: usize = 1 << 10;
-
-#[derive(Clone, Debug)]
-pub(crate) enum LaneEntry {
-    Line {
-        at: Instant,
-        text: String,
-    },
-    /// This many lines before `at` were dropped.
-    Dropped {
-        at: Instant,
-        lines: usize,
-    },
-    Attempts(Attempts),
-}
 
 /// Consecutive attempts of one call of `eventually` that had the same result.
 #[derive(Clone, Debug)]
@@ -114,14 +101,23 @@ impl Lane {
         *self.polled_until.lock()
     }
 
-    /// The lines, oldest first, and then the attempts.
-    pub(crate) fn entries(&self) -> Vec<LaneEntry> {
-        let output = self.output.lock();
+    /// The lines, oldest first, and then the attempts. Their times are measured from `since`.
+    pub(crate) fn entries(&self, since: Instant) -> Vec<TestActivity> {
+        let (output, time) = (self.output.lock(), |at: Instant| at.saturating_duration_since(since));
         let oldest = output.lines.iter().next().filter(|_| output.lines.dropped() > 0);
-        let dropped = oldest.map(|(at, _)| LaneEntry::Dropped { at: *at, lines: output.lines.dropped() });
+        let dropped = oldest.map(|(at, _)| TestActivity::Dropped { at: time(*at), lines: output.lines.dropped() });
         let partial = output.partial.iter().map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
-        let lines = output.lines.iter().cloned().chain(partial).map(|(at, text)| LaneEntry::Line { at, text });
-        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(LaneEntry::Attempts)).collect()
+        let lines = output.lines.iter().cloned().chain(partial);
+        let lines = lines.map(|(at, text)| TestActivity::Line { at: time(at), text });
+        let series = |Attempts { location, first, last, begun, ended, failure, .. }| TestActivity::Attempts {
+            at: time(begun),
+            took: ended - begun,
+            location: location.into(),
+            first,
+            last,
+            failure,
+        };
+        dropped.into_iter().chain(lines).chain(self.attempts.lock().iter().cloned().map(series)).collect()
     }
 }
 
@@ -131,11 +127,11 @@ mod tests {
 
     fn shown(lane: &Lane) -> Vec<String> {
         let show = |entry| match entry {
-            LaneEntry::Line { text, .. } => text,
-            LaneEntry::Dropped { .. } => "dropped".to_owned(),
-            LaneEntry::Attempts(Attempts { call, first, last, .. }) => format!("{call}: {first}-{last}"),
+            TestActivity::Line { text, .. } => text,
+            TestActivity::Attempts { first, last, .. } => format!("{first}-{last}"),
+            _ => "dropped".to_owned(),
         };
-        lane.entries().into_iter().map(show).collect()
+        lane.entries(Instant::now()).into_iter().map(show).collect()
     }
 
     fn attempt(call: u64, number: u32, failure: &str) -> Attempts {
@@ -159,8 +155,8 @@ mod tests {
         for (call, number, failure) in [(1, 1, "a"), (2, 1, "a"), (1, 2, "a"), (1, 3, "b"), (1, 4, "a")] {
             lane.tried(attempt(call, number, failure));
         }
-        assert_eq!(shown(&lane), ["1: 1-2", "2: 1-1", "1: 3-3", "1: 4-4"]);
+        assert_eq!(shown(&lane), ["1-2", "1-1", "3-3", "4-4"]);
         (1..=600).for_each(|number| lane.tried(attempt(3, number, &number.to_string())));
-        assert_eq!((shown(&lane).len(), &*shown(&lane)[0]), (SERIES, "3: 101-101"));
+        assert_eq!((shown(&lane).len(), &*shown(&lane)[0]), (SERIES, "101-101"));
     }
 }

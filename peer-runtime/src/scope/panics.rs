@@ -6,18 +6,18 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
-use peer_node::diag::panic::Frames;
 #[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
+use peer_node::diag::panic::{Frames, RemotePanic};
 
-use super::console::{Line, LineKind};
+use crate::diag::line::{Line, LineKind};
 use crate::util::bounded_log::BoundedLog;
 
 /// The maximum number of panics kept. Code that catches its panics can produce any number of them.
 const KEPT: usize = 256;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Panicked {
+struct Panicked {
     number: usize,
     /// The time since the scope began.
     at: Duration,
@@ -25,7 +25,7 @@ pub(crate) struct Panicked {
     thread_name: String,
     message: String,
     /// `file:line:column`.
-    pub(crate) location: String,
+    location: String,
     frames: Frames,
     /// Whether it was printed when it happened.
     is_printed: bool,
@@ -45,11 +45,12 @@ struct PanicLog {
     /// Set when the report is written. Later panics are printed.
     is_closed: bool,
     skip: Option<String>,
+    remote: Option<RemotePanic>,
 }
 
 impl Panics {
     pub(super) fn new() -> Self {
-        let state = PanicLog { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None };
+        let state = PanicLog { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None, remote: None };
         Self { since: Instant::now(), state: Mutex::new(state) }
     }
 
@@ -88,18 +89,29 @@ impl Panics {
         self.state.lock().skip.take()
     }
 
-    /// Returns the newest panic with this message, preferring panics of the calling thread.
-    pub(crate) fn find(&self, message: &str) -> Option<Panicked> {
+    /// Returns the number of the newest panic with this message, preferring panics of the calling thread.
+    pub(crate) fn find(&self, message: &str) -> Option<usize> {
         let own = std::thread::current().id();
         let state = self.state.lock();
         let newest = || state.kept.iter().rev().filter(|panic| panic.message == message);
-        newest().find(|panic| panic.thread == own).or_else(|| newest().next()).cloned()
+        newest().find(|panic| panic.thread == own).or_else(|| newest().next()).map(|panic| panic.number)
     }
 
-    pub(crate) fn remove(&self, reported: Option<&Panicked>) {
-        if let Some(reported) = reported {
-            self.state.lock().kept.retain(|panic| panic.number != reported.number);
-        }
+    /// Removes the panic with this number, because it is reported as the test's failure. Returns its stack.
+    pub(crate) fn remove(&self, number: usize) -> Option<Frames> {
+        let kept = &mut self.state.lock().kept;
+        let frames = kept.iter().find(|panic| panic.number == number).map(|panic| panic.frames.clone());
+        kept.retain(|panic| panic.number != number);
+        frames
+    }
+
+    /// Keeps the panic of a rank, so that its backtrace is fetched before its node stops.
+    pub(crate) fn keep_remote(&self, panic: Option<RemotePanic>) {
+        self.state.lock().remote = panic;
+    }
+
+    pub(crate) fn take_remote(&self) -> Option<RemotePanic> {
+        self.state.lock().remote.take()
     }
 
     /// Removes the recorded panics, and returns as lines those that were not printed yet. After a call with `last` set,
@@ -121,17 +133,12 @@ impl Panics {
 }
 
 impl Panicked {
-    /// The backtrace, if `RUST_BACKTRACE` requests it.
-    pub(crate) fn backtrace(&self) -> Option<String> {
-        self.frames.asked()
-    }
-
     fn lines(&self) -> Vec<Line> {
         let Self { thread_name, location, message, .. } = self;
         let head = format!("thread '{thread_name}' panicked at {location}:");
         let message = truncate::text(message);
         let message = message.lines().map(|line| format!("  {line}"));
-        let backtrace = self.backtrace().unwrap_or_default();
+        let backtrace = self.frames.asked().unwrap_or_default();
         let backtrace = backtrace.lines().map(str::to_owned);
         let all = std::iter::once(head).chain(message).chain(backtrace);
         all.map(|text| Line { at: self.at, node: String::new(), text, is_shown: false, kind: LineKind::Output })

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use serde::{Serialize, Serializer};
+
 /// A node of a test.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId {
@@ -21,6 +23,13 @@ impl NodeId {
     /// The label, or else the name.
     pub fn shown(&self) -> &str {
         self.label.as_ref().unwrap_or(&self.name)
+    }
+}
+
+// Deriving it would enable serde's feature `rc` for all of the user's crates.
+impl Serialize for NodeId {
+    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        (&*self.name, self.label.as_deref()).serialize(to)
     }
 }
 

@@ -1,9 +1,11 @@
 //! What reports show of a history: the operations that prove a consistency violation, and the pace of the workload.
 
+use serde::Serialize;
+
 use std::time::Duration;
 
 /// The evidence that a history is invalid.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Violation {
     /// The first line of the explanation.
     pub headline: String,
@@ -13,7 +15,7 @@ pub struct Violation {
 }
 
 /// One edge of a cycle of transactions. `from` and `to` are labels of rows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Dependency {
     pub from: String,
     pub to: String,
@@ -23,7 +25,7 @@ pub struct Dependency {
 }
 
 /// The operations that ended in one period of a workload.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Period {
     pub at: Duration,
     pub took: Duration,
@@ -37,7 +39,7 @@ pub struct Period {
 }
 
 /// One client operation in a counterexample. Its times are measured from the start of the test attempt.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Span {
     pub kind: SpanKind,
     pub begin: Duration,
@@ -50,7 +52,7 @@ pub struct Span {
     pub note: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum SpanKind {
     Ok,
     Fail,

@@ -1,5 +1,7 @@
 //! Stack frames, and the single rule that decides which frames belong to the user's code.
 
+use serde::Serialize;
+
 use std::path::Path;
 
 use super::own_code;
@@ -35,7 +37,7 @@ const FOLDERS_OUTSIDE: [&str; 7] = [
 ];
 
 /// A frame of a stack.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct StackFrame {
     /// The path of the function.
     pub function: String,
@@ -46,6 +48,12 @@ pub struct StackFrame {
 }
 
 impl StackFrame {
+    /// The frame's lines in a listing of a stack.
+    pub fn listed(&self) -> String {
+        let at = self.location.as_ref().map(|location| format!("      at {location}\n"));
+        format!("    {}\n{}", self.function, at.unwrap_or_default())
+    }
+
     /// Creates a frame with a source location. `root` is the directory in which the executable's `main` was compiled.
     /// It may be empty.
     pub fn at(function: String, location: &str, root: &str) -> Self {

@@ -1,13 +1,10 @@
 //! Lists all threads and tasks of a node, for the files that are saved when a test fails.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
-
-use peer_base::diag::stack_frame::StackFrame;
 
 use super::actor::Actor;
 use super::inspect::Inspection;
-use crate::view::{NodeStacks, Stack};
+use crate::view::Stack;
 
 /// Groups identical actors. `marks` returns the reasons why the actor with a given index is of interest. Groups with
 /// such reasons come first.
@@ -31,24 +28,4 @@ pub(super) fn stacks<'a>(
     let others = ["thread", "task"].into_iter().zip(node.others).filter(|(_, count)| *count > 0);
     let others = others.map(|(kind, count)| Stack { kind, count, evidence: Vec::new(), frames: Vec::new() });
     groups.into_values().chain(others).collect()
-}
-
-/// A frame as text.
-pub(super) fn line(StackFrame { function, location, .. }: &StackFrame) -> String {
-    format!("    {function}\n")
-        + &location.as_ref().map(|location| format!("      at {location}\n")).unwrap_or_default()
-}
-
-pub(super) fn text(all @ NodeStacks { node, stacks, .. }: &NodeStacks) -> String {
-    let mut text = format!("{node}\n");
-    for Stack { kind, count, evidence, frames } in stacks {
-        let which = if *count == 1 { format!("a {kind}") } else { format!("{count} {kind}s") };
-        let why = if evidence.is_empty() { String::new() } else { format!(" ({})", evidence.join("; ")) };
-        let _ = match frames[..] {
-            [] => writeln!(text, "  {kind}s that run none of your code: {count}"),
-            _ => write!(text, "  {which}{why}:\n{}", frames.iter().map(line).collect::<String>()),
-        };
-    }
-    text.extend(all.all_notes().iter().map(|note| format!("  note: {note}\n")));
-    text
 }

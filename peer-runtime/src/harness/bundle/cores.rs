@@ -10,6 +10,7 @@ use peer_base::util::setting;
 use rustix::process::{Resource, getrlimit};
 
 use crate::diag::state::PeerState;
+use crate::harness::outcome::files::Core;
 use crate::origin::Footprint;
 use crate::os;
 
@@ -19,44 +20,34 @@ pub(super) const COPY: &str = "PEER_DUMP_CORES";
 /// How many leading bytes of a core file are searched for its ELF notes, which follow the program headers.
 const HEAD: u64 = 4 << 20;
 
-pub(crate) struct Core {
-    pub(crate) node: String,
-    pub(crate) path: Option<PathBuf>,
-    program: PathBuf,
-    /// The debugger command that opens the core file, or the reason why there is no core file.
-    pub(crate) command: Result<String, String>,
+/// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that dumps core. `seen`
+/// lists the core files that were already found in the test's directories.
+pub(crate) fn find(node: &Footprint, seen: &[PathBuf]) -> Option<Core> {
+    let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
+    let pid = node.pid.filter(|_| dumps)?;
+    let pattern = &os::core_pattern()?;
+    let folder = node.directory.join(Path::new(pattern).parent().unwrap_or(Path::new("")));
+    let is_new = |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
+    let new = fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| file.metadata().is_ok_and(is_new));
+    let path = new.map(|file| file.path()).chain(seen.iter().cloned()).find(|path| is_core_of(path, pid));
+    let program = installed(&node.program);
+    let command = match &path {
+        Some(path) => Ok(format!("gdb {} {}", quoted(&program), quoted(path))),
+        None => elsewhere(pattern, pid, getrlimit(Resource::Core).current != Some(0)),
+    };
+    Some(Core { node: node.name.clone(), path, program, command })
 }
 
-impl Core {
-    /// Looks for the core file of `node`. Returns `None` unless the node was killed by a signal that dumps core. `seen`
-    /// lists the core files that were already found in the test's directories.
-    pub(crate) fn of(node: &Footprint, seen: &[PathBuf]) -> Option<Self> {
-        let dumps = matches!(node.state, PeerState::Down(Reason::Killed(signal)) if os::dumps_core(signal));
-        let pid = node.pid.filter(|_| dumps)?;
-        let pattern = &os::core_pattern()?;
-        let folder = node.directory.join(Path::new(pattern).parent().unwrap_or(Path::new("")));
-        let is_new = |file: fs::Metadata| file.is_file() && file.modified().is_ok_and(|at| at >= node.since);
-        let new = fs::read_dir(folder).into_iter().flatten().flatten().filter(|file| file.metadata().is_ok_and(is_new));
-        let path = new.map(|file| file.path()).chain(seen.iter().cloned()).find(|path| is_core_of(path, pid));
-        let program = installed(&node.program);
-        let command = match &path {
-            Some(path) => Ok(format!("gdb {} {}", quoted(&program), quoted(path))),
-            None => elsewhere(pattern, pid, getrlimit(Resource::Core).current != Some(0)),
-        };
-        Some(Self { node: node.name.clone(), path, program, command })
-    }
-
-    /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
-    pub(crate) fn copy(&self, bundle: &Path, number: usize) -> Result<(), String> {
-        let Some(path) = self.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
-        let folder = bundle.join(format!("cores/{number}"));
-        // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
-        // that the copy gets the same permissions as the rest of the bundle.
-        let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
-        let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
-        let copied = copied.and_then(|_| copy(&self.program, "executable"));
-        copied.map(drop).map_err(|error| format!("cannot copy `{}` into the bundle: {error}", path.display()))
-    }
+/// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
+pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), String> {
+    let Some(path) = core.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
+    let folder = bundle.join(format!("cores/{number}"));
+    // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
+    // that the copy gets the same permissions as the rest of the bundle.
+    let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
+    let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
+    let copied = copied.and_then(|_| copy(&core.program, "executable"));
+    copied.map(drop).map_err(|error| format!("cannot copy `{}` into the bundle: {error}", path.display()))
 }
 
 fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String> {

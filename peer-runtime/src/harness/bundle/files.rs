@@ -14,6 +14,7 @@ use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
 
 use super::{cores, run};
 use crate::diag::state::PeerState;
+use crate::harness::outcome::files::FileEntry;
 use crate::origin::Footprint;
 use crate::os;
 use crate::util::files::{FetchedFile, is_log};
@@ -62,16 +63,6 @@ pub(crate) struct Files {
     fetched: Vec<PathBuf>,
     pub(crate) entries: Vec<FileEntry>,
     pub(crate) cores: Vec<PathBuf>,
-}
-
-pub(crate) struct FileEntry {
-    pub(crate) source: PathBuf,
-    /// The size of the original file.
-    pub(crate) bytes: u64,
-    /// The path of the copy, relative to the bundle. `None` if the file was not copied.
-    pub(crate) path: Option<String>,
-    /// Why the file, or a part of it, is left out.
-    pub(crate) note: Option<String>,
 }
 
 struct Found {

@@ -1,7 +1,7 @@
 //! The HTML pages of a bundle and of a run. Each page is self-contained: it needs no network and no other file.
 
 /// The file name of a bundle's page, and of a run's index page.
-pub(super) const FILE: &str = "index.html";
+pub(crate) const FILE: &str = "index.html";
 const STYLE: &str = include_str!("style.css");
 /// The script of a bundle's page. Each file uses the definitions of those before it, and the timeline has its strips in
 /// the order of their files.
@@ -16,7 +16,7 @@ const SCRIPT: &str = concat!(
 );
 
 /// The page of the test `name`, which shows its `summary.json` and `timeline.jsonl`.
-pub(super) fn of_test(name: &str, summary: &str, timeline: &str) -> String {
+pub(crate) fn of_test(name: &str, summary: &str, timeline: &str) -> String {
     format!(
         include_str!("page.html"),
         name = escaped(name),
@@ -29,11 +29,11 @@ pub(super) fn of_test(name: &str, summary: &str, timeline: &str) -> String {
 }
 
 /// Returns the beginning of a run's index page. Rows are appended to it.
-pub(super) fn of_run(started: &str) -> String {
+pub(crate) fn of_run(started: &str) -> String {
     format!(include_str!("list.html"), style = STYLE, script = include_str!("list.js"), started = started)
 }
 
-pub(super) fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 

@@ -1,12 +1,16 @@
 //! The source code around the locations in a report.
 
+use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use peer_base::diag::location::Location;
 
+use crate::harness::outcome::files::Excerpt;
 use crate::util::cargo;
 
+/// The maximum number of excerpts in a bundle.
+const EXCERPTS: usize = 200;
 /// How many lines an excerpt has before and after its location.
 const AROUND: usize = 4;
 /// The size limit for source files, in bytes. Larger files are assumed to be generated.
@@ -15,17 +19,16 @@ const LARGEST: u64 = 4 << 20;
 /// secrets.
 const EXTENSIONS: [&str; 8] = ["rs", "c", "cc", "cpp", "h", "erl", "ex", "exs"];
 
-pub(crate) struct Excerpt {
-    pub(crate) line: usize,
-    pub(crate) first_line: usize,
-    pub(crate) text: String,
+/// Reads the source code around the first [`EXCERPTS`] distinct locations that exist on this machine.
+pub(crate) fn excerpts(locations: &[Location]) -> Vec<Excerpt> {
+    let mut seen = HashSet::new();
+    locations.iter().filter(|location| seen.insert(*location)).filter_map(excerpt).take(EXCERPTS).collect()
 }
 
 /// Reads the source lines around `location`. Returns `None` if the file or the line does not exist on this machine, or
 /// if the file is not source code.
-pub(crate) fn excerpt(location: &str) -> Option<Excerpt> {
-    let Location { file, line, .. } = Location::parse(location)?;
-    let (file, line) = (Path::new(&file), line as usize);
+fn excerpt(location: &Location) -> Option<Excerpt> {
+    let (file, line) = (Path::new(&location.file), location.line as usize);
     file.extension()?.to_str().filter(|extension| EXTENSIONS.contains(extension))?;
     let mut paths = cargo::workspace_root().into_iter().chain([PathBuf::new()]).map(|root| root.join(file));
     let path = paths.find(|path| fs::metadata(path).is_ok_and(|file| file.is_file() && file.len() <= LARGEST))?;
@@ -33,5 +36,5 @@ pub(crate) fn excerpt(location: &str) -> Option<Excerpt> {
     source.lines().nth(line.checked_sub(1)?)?;
     let first_line = line.saturating_sub(AROUND).max(1);
     let lines: Vec<&str> = source.lines().take(line + AROUND).skip(first_line - 1).collect();
-    Some(Excerpt { line, first_line, text: lines.join("\n") })
+    Some(Excerpt { location: location.clone(), first_line, text: lines.join("\n") })
 }

@@ -15,12 +15,8 @@ const LONGEST: usize = 200;
 
 /// The contents of the bundle for a failed attempt of a test or a hook.
 pub(crate) struct Bundle<'a> {
-    /// The path of the test or hook within its crate.
-    pub(crate) name: &'a str,
-    pub(crate) summary: String,
-    pub(crate) timeline: String,
-    /// The file name and contents of each text file: the report, the stacks and each crash dump.
-    pub(crate) reports: Vec<(String, String)>,
+    /// The name and the contents of each text file: the report, the stacks, the crash dumps, the JSON files and the page.
+    pub(crate) texts: Vec<(String, String)>,
     pub(crate) attachments: &'a [Attachment],
     pub(crate) files: Option<&'a Files>,
 }
@@ -57,15 +53,10 @@ impl Bundle<'_> {
 
     fn fill(&self, test: &Path) -> io::Result<()> {
         self.files.map_or(Ok(()), |files| files.move_to(test))?;
-        for (file, text) in &self.reports {
-            fs::write(test.join(file), text)?;
-        }
         for (file, content) in self.attachments {
             fs::write(test.join(file), content)?;
         }
-        fs::write(test.join("summary.json"), &self.summary)?;
-        fs::write(test.join("timeline.jsonl"), &self.timeline)?;
-        fs::write(test.join(page::FILE), page::of_test(self.name, &self.summary, &self.timeline))
+        self.texts.iter().try_for_each(|(file, text)| fs::write(test.join(file), text))
     }
 }
 
@@ -83,8 +74,4 @@ fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
             directory.display()
         )
     })
-}
-
-pub(crate) fn crash_dump_name(number: usize, node: &str) -> String {
-    format!("crash_dump.{number}.{}.txt", name::for_file(node, LONGEST))
 }

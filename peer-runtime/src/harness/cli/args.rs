@@ -12,7 +12,8 @@ use peer_base::util::name;
 use peer_base::util::setting;
 
 use super::hints;
-use crate::harness::declare::{ShouldPanic, Test};
+use crate::harness::declare::Test;
+use crate::harness::outcome::ShouldPanic;
 use crate::harness::report::{Format, ReportSettings};
 use crate::harness::settings::Settings;
 use crate::resources::slots;

@@ -6,6 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::SystemTime;
 
+use peer_base::diag::location::Location;
 use peer_node::diag::error::Error;
 use peer_node::diag::failure::{self, Failure};
 
@@ -18,8 +19,8 @@ pub enum BodyError {
         text: String,
         /// The error itself, if it is an error of this crate.
         error: Option<Error>,
-        /// `file:line:column` of the `?`.
-        location: String,
+        /// The `?`.
+        location: Location,
         /// When the `?` returned the error.
         at: SystemTime,
     },
@@ -75,14 +76,9 @@ impl BodyError {
         Self::Failed {
             text: failure.to_string(),
             error: failure.error().downcast_ref().cloned(),
-            location: failure.location().to_string(),
+            location: failure.location().into(),
             at: failure.at(),
         }
-    }
-
-    /// Creates an error with this text and the current time.
-    pub(crate) fn other(text: String) -> Self {
-        Self::Other(text, SystemTime::now())
     }
 
     /// Returns the underlying `peer::Error`, if there is one.

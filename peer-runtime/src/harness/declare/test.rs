@@ -14,22 +14,12 @@ use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
 use crate::api::options::{Connection, Crashes, StartOptions};
 use crate::api::warning::{Policy, Warning};
+use crate::harness::outcome::verdict::ShouldPanic;
 use crate::origin::Peer;
 
 /// Every `#[peer_test]` of this executable.
 #[linkme::distributed_slice]
 pub static TESTS: [Test];
-
-/// Whether a test must panic to pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ShouldPanic {
-    /// A panic fails the test.
-    No,
-    /// The test must panic, with any message.
-    Yes,
-    /// The test must panic with a message that contains this text.
-    With(&'static str),
-}
 
 /// What happens if a test leaks processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,6 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
 
+use peer_base::diag::location::Location;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::PLACE;
@@ -12,7 +13,7 @@ use peer_inspect::OwnThread;
 use peer_node::api::codec;
 use peer_node::api::mailbox::Address;
 use peer_node::diag::failure;
-use peer_node::diag::panic::{self, Skip};
+use peer_node::diag::panic::{self, RemotePanic, Skip};
 use peer_node::node;
 use peer_node::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,6 @@ use tokio::sync::{Notify, oneshot};
 
 use crate::harness::awaits;
 use crate::harness::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test, drive};
-use crate::harness::outcome::{Problem, RankError};
 use crate::os;
 use crate::scope;
 
@@ -174,8 +174,16 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
     drop(done.send(result));
 }
 
+/// Why the body did not pass, as its node reports it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum RankError {
+    Panicked { panic: RemotePanic, at: SystemTime },
+    Failed { text: String, place: Option<Location>, infrastructure: bool, at: SystemTime },
+    Skipped { why: String, at: SystemTime },
+}
+
 fn returned(error: BodyError) -> RankError {
-    let infrastructure = Problem::Returned(error.clone()).is_infrastructure();
+    let infrastructure = error.error().is_some_and(peer_node::Error::is_infrastructure);
     let (text, place, at) = match error {
         BodyError::Failed { text, location, at, .. } => (text, Some(location), at),
         BodyError::Error(error) => (error.to_string(), None, SystemTime::now()),

@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
+use peer_base::diag::location::Location;
 use peer_base::util::io_thread::{self, Pending};
 use peer_base::util::timeouts::{Deadline, NAMES, UNLIMITED};
 use peer_node::api::codec;
 use peer_node::api::mailbox::Mailbox;
 use peer_node::diag::error::Error;
+use peer_node::diag::panic::RemotePanic;
 
-use super::node::{self, Comment, Job};
-use crate::harness::declare::{BodyError, Test};
-use crate::harness::outcome::{Problem, RankCause, RankError, RankFailure};
+use super::node::{self, Comment, Job, RankError};
+use crate::harness::declare::Test;
+use crate::harness::outcome::{Problem, RankCause, RankFailure};
 use crate::origin::call_name::CallName;
 use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};
@@ -30,7 +32,8 @@ struct Ranks {
     nodes: Vec<Peer>,
     calls: Pending<(usize, RankResult)>,
     running: Vec<usize>,
-    failed: Vec<RankFailure>,
+    /// Each failure, with its panic, whose backtrace is still in the node.
+    failed: Vec<(RankFailure, Option<RemotePanic>)>,
     comments: Mailbox<Comment>,
     scope: Scope,
 }
@@ -38,7 +41,7 @@ struct Ranks {
 /// Runs the body of `test` on all `nodes` until all have passed or one has failed.
 pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Problem> {
     let Some(scope) = scope::scope() else {
-        return Err(Problem::Returned(BodyError::other("the `everywhere` test has no scope".to_owned())));
+        return Err(Problem::error("the `everywhere` test has no scope"));
     };
     let _barriers = OwnBarriers::new(&scope, nodes);
     let mut ranks = Ranks::start(test, nodes, scope);
@@ -50,9 +53,7 @@ pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Probl
     ranks.calls.clear();
     match ranks.first_cause() {
         None => Ok(()),
-        Some(RankFailure { cause: RankCause::Reported(RankError::Skipped { why, .. }), .. }) => {
-            Err(Problem::Skipped(why))
-        }
+        Some(RankFailure { cause: RankCause::Skipped, message, .. }) => Err(Problem::Skipped(message)),
         Some(failed) => Err(Problem::Rank(Box::new(failed))),
     }
 }
@@ -104,24 +105,28 @@ impl Ranks {
 
     fn ended(&mut self, rank: usize, result: RankResult) {
         self.running.retain(|other| *other != rank);
-        let cause = match result {
-            Ok(result) => match node::result(&result) {
-                Ok(()) => {
-                    let node = &self.nodes[rank];
-                    return self.scope.barriers().rank_leaves(&node.id().name, &node.node());
-                }
-                Err(mut error) => {
-                    if let RankError::Panicked { panic, .. } = &mut error {
-                        self.nodes[rank].current().panic_received(panic.location());
-                        attach(&self.nodes[rank].current(), panic);
-                    }
-                    RankCause::Reported(error)
-                }
+        let node = &self.nodes[rank];
+        let of = |cause, message| RankFailure { rank, node: node.node(), cause, message, ..RankFailure::default() };
+        self.failed.push(match result.map(|result| node::result(&result)) {
+            Ok(Ok(())) => return self.scope.barriers().rank_leaves(&node.id().name, &node.node()),
+            Ok(Err(RankError::Panicked { mut panic, at })) => {
+                node.current().panic_received(panic.location());
+                attach(&node.current(), &mut panic);
+                let failure = of(RankCause::Panicked, panic.message().to_owned());
+                (RankFailure { at: Some(at), location: Location::parse(panic.location()), ..failure }, Some(panic))
+            }
+            Ok(Err(RankError::Failed { text, place: location, infrastructure: is_infrastructure, at })) => {
+                (RankFailure { at: Some(at), location, is_infrastructure, ..of(RankCause::Failed, text) }, None)
+            }
+            Ok(Err(RankError::Skipped { why, at })) => {
+                (RankFailure { at: Some(at), ..of(RankCause::Skipped, why) }, None)
+            }
+            Err(error) => match error.down_reason() {
+                // Omit the node's output, which the report shows elsewhere.
+                Some(reason) => (of(RankCause::Down, reason.to_string()), None),
+                None => (of(RankCause::Lost, error.to_string()), None),
             },
-            Err(error) => RankCause::Lost(error),
-        };
-        let node = self.nodes[rank].node();
-        self.failed.push(RankFailure { rank, node, cause, then: Vec::new(), running: Vec::new() });
+        });
     }
 
     /// After the first failure, waits for ranks that may have failed earlier but report later. Asks each running rank
@@ -158,10 +163,11 @@ impl Ranks {
 
     /// Returns the first failure. A skip counts only if nothing failed.
     fn first_cause(&mut self) -> Option<RankFailure> {
-        self.failed.sort_by_key(RankFailure::order);
+        self.failed.sort_by_key(|(failure, _)| failure.order());
         let mut failed = self.failed.drain(..);
-        let mut first = failed.next()?;
-        first.then = failed.map(|other| format!("{}, {}", other.subject(), other.reason())).collect();
+        let (mut first, panic) = failed.next()?;
+        self.scope.panics().keep_remote(panic);
+        first.then = failed.map(|(other, _)| format!("{}, {}", other.subject(), other.reason())).collect();
         first.running = self.running.clone();
         Some(first)
     }

@@ -1,187 +1,181 @@
-//! How one attempt of a test or a hook ended.
+//! Collects how one attempt of a test or a hook ended, from its scope and its peers.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use peer_base::diag::span::{Period, Violation};
-use peer_node::diag::panic::{BACKTRACE_OF, REMOTE_BACKTRACE};
+use peer_inspect::Connection;
 
 use super::collect::Failure;
-use super::first_cause::{Class, Counted, FirstCause};
+use super::first_cause::FirstCause;
 use super::peers::Peers;
 use super::problem::Problem;
-use super::ranking::{self, Diagnosis};
+#[cfg(feature = "faults")]
 use super::replay::Replay;
-use crate::diag::labels::Labels;
+use super::report::Attempt;
+use crate::diag::timeline::TestActivity;
+#[cfg(feature = "harness")]
+use crate::harness::bundle;
 #[cfg(feature = "faults")]
 use crate::harness::rerun;
 use crate::net::NetworkReport;
-use crate::scope::{self, Attachment, Line, Scope, lane};
+use crate::origin::Snapshot;
+use crate::scope::{self, Attachment, Scope};
 
-/// How one attempt of a test or a hook ended, with everything that a report shows about it.
+/// An attempt whose evidence is still being collected.
 #[derive(Default)]
 pub(crate) struct AttemptOutcome {
-    /// Why the attempt did not pass. For a test with `#[should_panic]`, this also holds the expected panic.
-    pub(crate) problem: Option<Problem>,
-    /// What went wrong on a node before the attempt failed.
-    pub(crate) first_cause: Option<FirstCause>,
-    /// Other findings, which may be unrelated to the failure.
-    pub(crate) asides: Vec<Counted>,
-    /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
-    pub(crate) took: Duration,
+    pub(crate) attempt: Attempt,
     pub(crate) peers: Peers,
-    pub(crate) labels: Labels,
-    /// The test's own timeline entries: the lines that it printed and the checks that it tried.
-    pub(crate) lane: Vec<lane::LaneEntry>,
-    /// The value of `PEER_SEED` that reproduces the attempt's faults.
-    pub(crate) seed: Option<u64>,
-    /// The output of the peers, together with the test's own panic messages.
-    pub(crate) output: Vec<Line>,
-    /// The comments from `peer::comment`, and those that the harness adds about crashes and leaks.
-    pub(crate) comments: Vec<String>,
-    /// The directory of the attempt, if it is kept.
-    pub(crate) directory: Option<PathBuf>,
-    /// The threads that were abandoned.
-    pub(crate) blocked: Vec<Blocked>,
-    /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
-    pub(crate) later: Vec<(String, Problem)>,
-    /// The reason given to a `peer::skip` call that had no effect. A call has no effect if it comes from a spawned task
-    /// or thread.
-    pub(crate) lost_skip: Option<String>,
     /// The time at which the body failed.
     pub(crate) failed_at: Option<Instant>,
+    /// The value of `PEER_SEED` that reproduces the attempt's faults.
+    pub(crate) seed: Option<u64>,
     /// Whether the network traffic report has already been added to the comments and attachments.
-    pub(crate) has_network_report: bool,
-    /// If the checker rejected a history of operations, the operations that show the violation.
-    #[cfg_attr(
-        not(any(feature = "faults", feature = "harness")),
-        allow(dead_code, reason = "there are no histories and no bundles")
-    )]
-    pub(crate) violation: Violation,
-    /// The name of each history, with its throughput and latency.
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
-    pub(crate) workloads: Vec<(String, Vec<Period>)>,
-    /// The information for replaying the schedule of a nemesis, or the crash state of an exploration.
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
-    pub(crate) replay: Option<Replay>,
-    /// Further files for the bundle.
+    has_network_report: bool,
+    pub(crate) contents: Contents,
+}
+
+/// The contents of the files for a bundle. A report only lists them.
+#[derive(Default)]
+pub(crate) struct Contents {
     pub(crate) attachments: Vec<Attachment>,
     /// The files of the nodes, as they were at the failure.
     #[cfg(feature = "harness")]
-    pub(crate) files: Option<crate::harness::bundle::Files>,
+    pub(crate) files: Option<bundle::Files>,
+}
+
+impl From<Attempt> for AttemptOutcome {
+    fn from(attempt: Attempt) -> Self {
+        Self { attempt, ..Self::default() }
+    }
 }
 
 impl AttemptOutcome {
+    pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: Peers) -> Self {
+        Self { peers, ..Attempt { problem, took, ..Attempt::default() }.into() }
+    }
+
     /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
     pub(crate) fn keep_files(&mut self, scope: &Scope) {
         self.keep_traffic(scope);
-        (self.attachments, self.lane) = (scope.attachments(), scope.lane().entries());
+        self.contents.attachments = scope.attachments();
+        self.attempt.bundle.test = scope.lane().entries(scope.since());
         self.seed = scope.network().seed();
         #[cfg(feature = "faults")]
         if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
             let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
-            (self.replay, self.seed) = (Some(Replay { variable, file, command, can_shrink: false }), Some(seed));
+            self.attempt.bundle.replay = Some(Replay { variable, file, command, can_shrink: false });
+            self.seed = Some(seed);
         }
         #[cfg(feature = "harness")]
-        if self.files.is_none()
-            && crate::harness::bundle::is_wanted()
-            && !self.problem.as_ref().is_some_and(Problem::is_skip)
-        {
+        if self.contents.files.is_none() && bundle::is_wanted() && !self.attempt.is_skip() {
             let peers = scope.and_outer().flat_map(Scope::peers).chain(scope.shared_peers());
             let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
-            self.files = Some(crate::harness::bundle::Files::copy(scope.directory(), groups, &nodes));
+            self.contents.files = Some(bundle::Files::copy(scope.directory(), groups, &nodes));
         }
     }
 
     fn keep_traffic(&mut self, scope: &Scope) {
-        if self.has_network_report || self.problem.as_ref().is_some_and(Problem::is_skip) {
+        if self.has_network_report || self.attempt.is_skip() {
             return;
         }
         // Ignore the error: the loss of the network switch is reported separately.
         let NetworkReport { doubts, traffic, files } = scope.network().report(true).unwrap_or_default();
         self.has_network_report = true;
-        self.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
+        self.attempt.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
         files.into_iter().for_each(|(name, content)| scope.attach(name, content));
     }
 
-    /// Finds the first cause of the problem from the peers and their output. Adds comments about what could not be
-    /// inspected.
+    /// Collects the evidence for the cause of the problem from the peers and their output. Adds comments about what could
+    /// not be inspected.
     pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
-        let Some(problem) = &self.problem else { return };
+        let Self { attempt, peers, .. } = self;
+        let Some(problem) = &attempt.problem else { return };
         self.failed_at = Some(failed_at);
         if !problem.may_have_cause() {
             return;
         }
-        let evidence = Failure { scope, peers: &self.peers, output: &self.output, problem, at: failed_at }.evidence();
-        Diagnosis { cause: self.first_cause, asides: self.asides } = ranking::rank(&evidence);
-        let head = self.first_cause.as_ref().and_then(FirstCause::head);
+        let evidence = Failure { scope, peers, output: &attempt.output, problem, at: failed_at }.evidence();
+        let symptom = attempt.evidence.insert(evidence).symptom.clone();
+        let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
         // Each node's `notes` say what could not be inspected when its stacks were captured. Add the notes to the
         // report's comments only if the test timed out and the diagnosis found no source line. In all other cases, only
         // the bundle contains them.
-        if evidence.symptom.has_waited && head.is_none_or(|head| head.sites().is_empty()) {
-            let nodes = self.peers.stacks.nodes().into_iter();
-            self.comments.extend(nodes.flat_map(|node| node.notes).collect::<BTreeSet<_>>());
+        if symptom.has_waited && cause.as_ref().and_then(FirstCause::head).is_none_or(|head| head.sites().is_empty()) {
+            attempt.comments.extend(nodes.iter().flat_map(|node| node.notes.clone()).collect::<BTreeSet<_>>());
         }
         // A source line in the diagnosis does not replace this comment: with the missing names, the diagnosis might
         // have found a deadlock behind that line.
-        if evidence.symptom.has_waited {
-            let nodes = self.peers.stacks.nodes().into_iter();
-            let unrecognised: BTreeSet<_> = nodes.flat_map(|node| node.unrecognised).collect();
-            self.comments.extend(unrecognised.iter().map(ToString::to_string));
+        if symptom.has_waited {
+            let unrecognised: BTreeSet<_> = nodes.iter().flat_map(|node| &node.unrecognised).collect();
+            attempt.comments.extend(unrecognised.iter().map(ToString::to_string));
         }
-        if !self.has_proof() && evidence.symptom.is_lost_connection {
-            self.comments.extend(scope::stale_handles());
+        if !attempt.has_proof() && symptom.is_lost_connection {
+            attempt.comments.extend(scope::stale_handles());
         }
-    }
-
-    /// Whether the diagnosis proves that something was wrong on a node, regardless of what the test did.
-    pub(crate) fn has_proof(&self) -> bool {
-        self.first_cause.as_ref().is_some_and(|cause| cause.class() == Class::Proof)
     }
 
     /// Adds the output that other tests' peers printed between the start of this attempt and its failure.
     pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
         let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
-        self.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
+        self.attempt.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
         // The sort is stable, so lines with the same timestamp keep their order.
-        self.output.sort_by_key(|line| line.at);
+        self.attempt.output.sort_by_key(|line| line.at);
     }
 
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
     pub(crate) fn note_tracing(&mut self) {
-        let peers = self.peers.own.iter().chain(&self.peers.of_groups);
-        self.comments.extend(peers.filter_map(|peer| peer.tracing_remark()));
+        self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
     }
 
-    /// Removes the backtrace of a remote panic from the output if the problem already contains it.
-    pub(crate) fn drop_repeated_backtrace(&mut self) {
-        let problem = self.problem.as_ref().map(Problem::to_string).unwrap_or_default();
-        let is_repeated = |text: &str| {
-            let location = text.strip_prefix(BACKTRACE_OF).and_then(|rest| rest.strip_suffix(':'));
-            location.is_some_and(|location| problem.contains(location)) && problem.contains(REMOTE_BACKTRACE)
-        };
-        let mut within = None;
-        self.output.retain(|line| {
-            let is_part = within.as_ref() == Some(&line.node) && line.text.starts_with(' ');
-            if is_repeated(&line.text) {
-                within = Some(line.node.clone());
-                return false;
-            }
-            if !is_part && within.as_ref() == Some(&line.node) {
-                within = None;
-            }
-            !is_part
-        });
+    /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
+    pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
+        let since = self.peers.since.unwrap_or_else(Instant::now);
+        let time = |at: Instant| at.saturating_duration_since(since);
+        // After a timeout, the recorded failure time is too late, because it is taken after the stacks have been
+        // captured. The snapshots are taken before the stacks.
+        let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min().map(time);
+        self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
+        self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
+        self.attempt.nodes = self.peers.described();
+        if has_failed {
+            self.add_bundle_facts(since);
+        }
+        (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
     }
-}
 
-/// A thread that the harness abandoned, because it was still blocked some time after its scope had ended.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Blocked {
-    /// The hook that blocks the thread. `None` if the thread is blocked in the reported test or hook itself.
-    pub(crate) hook: Option<String>,
-    /// How long the harness waited for the thread.
-    pub(crate) after: Duration,
+    fn add_bundle_facts(&mut self, since: Instant) {
+        let Self { attempt: Attempt { bundle: facts, nodes, took, .. }, peers, contents, .. } = self;
+        let time = |at: Instant| at.saturating_duration_since(since);
+        facts.started = Some(SystemTime::now() - peers.since.map_or(*took, |since| since.elapsed()));
+        (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.awaits.clone());
+        facts.attachments = contents.attachments.iter().map(|(name, _)| name.clone()).collect();
+        for Connection { node, port, seen: [first, last], unanswered_since } in peers.stacks.connections() {
+            let (at, unanswered) =
+                (time(unanswered_since.map_or(*first, |sent| sent.min(*first))), unanswered_since.map(time));
+            let (node, took) = (node.clone(), time(*last).saturating_sub(at));
+            facts.test.extend((*last >= since).then_some(TestActivity::Connection {
+                at,
+                took,
+                node,
+                port: *port,
+                unanswered,
+            }));
+        }
+        #[cfg(feature = "harness")]
+        if bundle::is_wanted() {
+            let (entries, seen) =
+                contents.files.as_ref().map(|it| (&it.entries[..], &it.cores[..])).unwrap_or_default();
+            facts.files = entries.to_vec();
+            for (node, peer) in
+                nodes.own.iter_mut().chain(&mut nodes.of_groups).chain(&mut nodes.shared).zip(peers.listed())
+            {
+                let footprint = peer.footprint();
+                (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_of_workspace);
+                node.limits = peers.readings.get(peer.name()).cloned();
+                facts.cores.extend(bundle::cores::find(&footprint, seen));
+            }
+        }
+    }
 }

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_inspect::hang::{Chain, Hang};
-use peer_node::diag::error::Error;
 
 use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use super::node_facts::NodeFacts;
 use super::node_panics::NodePanic;
 use super::peers::Peers;
+use super::place::RunningFunction;
 use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::diag::foreign::client_errors::{self, mentions};
-use crate::diag::foreign::places;
+use crate::diag::line::Line;
 use crate::origin::Snapshot;
-use crate::scope::{Line, Scope, UnlinkedExit};
+use crate::scope::{Scope, UnlinkedExit};
 
 /// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
 const AT_ONCE: Duration = Duration::from_millis(250);
@@ -34,13 +34,13 @@ impl Failure<'_> {
     /// Collects the evidence. Omits events that the test has already observed, or that its failure message already
     /// shows.
     pub(super) fn evidence(&self) -> Evidence {
-        let (text, mut hang) = (self.problem.to_string(), self.peers.stacks.hang());
+        let (text, mut hang) = (self.problem.message(), self.peers.stacks.hang());
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
-        hang.requests.sort_by_key(|request| !mentions(&text, &format!(":{}", request.port)));
-        let symptom = self.symptom(&text);
-        let (exits, calls) = (self.exits(), self.calls(&hang, &text));
-        let panics = self.panics(&text, &symptom, &exits);
+        hang.requests.sort_by_key(|request| !mentions(text, &format!(":{}", request.port)));
+        let symptom = self.symptom(text);
+        let (exits, calls) = (self.exits(), self.calls(&hang, text));
+        let panics = self.panics(text, &symptom, &exits);
         let nodes: Vec<_> = self.peers.all().map(Snapshot::id).collect();
         let until = self.at.saturating_duration_since(self.scope.since());
         let facts = NodeFacts::of(&self.peers.readings, &nodes, self.output, until);
@@ -49,21 +49,22 @@ impl Failure<'_> {
 
     /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
     fn symptom(&self, text: &str) -> Symptom {
-        let error = self.problem.error();
-        let is_of_node = |error: &Error| error.is_panic() || error.is_boot_failed() || error.down_reason().is_some();
-        let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.panic().is_some());
+        let error = self.problem.own_error();
+        let is_subject = |name: &str| self.problem.node().is_some_and(|node| node.split('@').next() == Some(name));
+        let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.is_panic());
         let unlinked = self.scope.unlinked_exits();
         let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
-        names.retain(|name| mentions(text, name));
-        names.sort_by_key(|name| error.and_then(Error::node).is_none_or(|node| node.split('@').next() != Some(name)));
+        names.retain(|name| is_subject(name) || mentions(text, name));
+        names.sort_by_key(|name| !is_subject(name));
         Symptom {
             has_waited: self.problem.is_timeout(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
-            is_barrier: error.is_some_and(Error::is_barrier),
-            is_returned: error.is_some_and(Error::is_returned),
+            is_barrier: error.is_some_and(|error| error.is_barrier),
+            is_returned: error.is_some_and(|error| error.is_returned),
             is_lost_connection: client_errors::is_lost_connection(text),
-            is_explained: error.is_some_and(is_of_node) || is_rank_panic && !self.problem.is_timeout(),
+            is_explained: error.is_some_and(|error| error.is_of_node) || is_rank_panic && !self.problem.is_timeout(),
+            is_invalid_history: false,
             nodes: names.into_iter().map(|name| self.peers.id(name)).collect(),
         }
     }
@@ -100,7 +101,7 @@ impl Failure<'_> {
         // If the failure mentions a poisoned lock, include panics that the test received as errors: such a panic may
         // have poisoned the lock.
         let printed = self.peers.panics.of_test(self.scope, client_errors::is_poisoned_lock(text));
-        let own = self.problem.location().unwrap_or_default();
+        let own = self.problem.location().map(Location::to_string).unwrap_or_default();
         let panic = |(at, panic): (usize, &NodePanic)| {
             let (node, message) = (self.peers.id(&panic.node), panic.message.clone());
             // A line of output gets its timestamp when the origin reads it, which may be only after the node has
@@ -138,13 +139,12 @@ impl Failure<'_> {
 
     fn calls(&self, hang: &Hang, text: &str) -> Vec<Call> {
         let in_flight = self.peers.functions().in_flight;
-        let call = |(node, function, place): (String, String, String)| {
+        let call = |RunningFunction { node, function, place }| {
             let is_it = |(called, chain): &&(String, Chain)| {
                 *called == function && chain.parties.first().is_some_and(|party| *party.node.name == node)
             };
             Call {
                 chain: hang.calls.iter().find(is_it).map(|(_, chain)| chain.clone()).unwrap_or_default(),
-                location: places::location(&place),
                 is_awaited: in_flight.contains(&(node.clone(), function.clone())),
                 is_named: mentions(text, &function),
                 node: self.peers.id(&node),

@@ -6,41 +6,47 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_inspect::hang::{Chain, Hang};
 
-use super::node_facts::NodeFacts;
+use serde::Serialize;
 
-#[derive(Clone, Debug, Default)]
-pub(super) struct Evidence {
-    pub(super) symptom: Symptom,
+use super::node_facts::NodeFacts;
+use super::place::Place;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Evidence {
+    pub(crate) symptom: Symptom,
     /// The peer exits that the test did not request, oldest first.
-    pub(super) exits: Vec<Exit>,
+    pub(crate) exits: Vec<Exit>,
     /// The uncaught panics that the failure message does not already show, oldest first.
-    pub(super) panics: Vec<Panic>,
-    pub(super) hang: Hang,
-    pub(super) calls: Vec<Call>,
-    pub(super) facts: NodeFacts,
+    pub(crate) panics: Vec<Panic>,
+    pub(crate) hang: Hang,
+    pub(crate) calls: Vec<Call>,
+    pub(crate) facts: NodeFacts,
     /// The source location at which the test itself was waiting when it timed out.
-    pub(super) place: Option<String>,
+    pub(crate) place: Option<Place>,
 }
 
 /// How the failure appeared to the test.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Symptom {
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct Symptom {
     /// Whether the test waited for something that did not happen in time.
-    pub(super) has_waited: bool,
+    pub(crate) has_waited: bool,
     /// Whether the test was repeating a check that returned quickly each time. If so, the test was not waiting for the
     /// answer to a request.
-    pub(super) is_polling: bool,
-    pub(super) is_barrier: bool,
+    pub(crate) is_polling: bool,
+    pub(crate) is_barrier: bool,
     /// Whether the test failed with the error of a call whose function returned an error.
-    pub(super) is_returned: bool,
-    pub(super) is_lost_connection: bool,
+    pub(crate) is_returned: bool,
+    pub(crate) is_lost_connection: bool,
     /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.
-    pub(super) is_explained: bool,
+    pub(crate) is_explained: bool,
+    /// Whether the failure is a checker's verdict on a history. Its explanation may quote a client's time-out, although
+    /// the test has not waited for anything.
+    pub(crate) is_invalid_history: bool,
     /// The nodes that the failure message mentions.
-    pub(super) nodes: Vec<NodeId>,
+    pub(crate) nodes: Vec<NodeId>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Exit {
     pub(crate) node: NodeId,
     /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
@@ -51,16 +57,16 @@ pub(crate) struct Exit {
     /// How long before the test's failure the peer exited.
     pub(crate) before: Duration,
     /// Whether the peer crashed. If false, the peer is a short-lived tool that exited after finishing its work.
-    pub(super) is_crash: bool,
+    pub(crate) is_crash: bool,
     /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this is false if a signal
     /// other than SIGABRT killed the process.
-    pub(super) may_follow_panic: bool,
-    pub(super) relation: Relation,
+    pub(crate) may_follow_panic: bool,
+    pub(crate) relation: Relation,
 }
 
 /// How a peer that went down is related to the test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Relation {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) enum Relation {
     Linked,
     /// The peer is not linked, but it is the test's only node.
     Only,
@@ -70,7 +76,7 @@ pub(super) enum Relation {
     Expected,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Panic {
     pub(crate) node: NodeId,
     /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
@@ -86,11 +92,11 @@ pub(crate) struct Panic {
     pub(crate) before: Duration,
     /// The exit status or the signal, if the panic terminated the node.
     pub(crate) status: Option<String>,
-    pub(super) role: Role,
+    pub(crate) role: Role,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) enum Role {
     Original,
     /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.
     Consequence,
@@ -101,18 +107,16 @@ pub(super) enum Role {
 }
 
 /// A remote function that a node runs.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Call {
     pub(crate) node: NodeId,
     pub(crate) function: String,
-    /// The node's description of where the function currently is, including its callers.
-    pub(crate) place: String,
-    pub(crate) location: Option<Location>,
+    pub(crate) place: Place,
     /// The wait chain of the thread or task that runs the function. Empty if that thread or task was not found.
     pub(crate) chain: Chain,
     /// Whether a caller is waiting for the result. If false, a cast started the function, which may be a long-running
     /// server.
-    pub(super) is_awaited: bool,
+    pub(crate) is_awaited: bool,
     /// Whether the failure message mentions this function.
-    pub(super) is_named: bool,
+    pub(crate) is_named: bool,
 }

@@ -8,6 +8,7 @@ use peer_inspect::hang::{Chain, Cycle, End, Missing, Party, Request};
 
 use super::evidence::{Call, Exit, Panic};
 use super::node_facts::NodeFacts;
+use super::place::Place;
 
 /// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,7 +45,7 @@ pub(crate) enum Finding {
     Request(Request),
     Call(Call),
     /// The test itself was waiting at this source location.
-    Test(String),
+    Test(Place),
 }
 
 /// A finding on one node, and the other nodes that have the same finding.
@@ -70,7 +71,6 @@ impl FirstCause {
 
     /// The node that the first finding blames. If that finding is a remote call, the node that runs the called
     /// function.
-    #[cfg(feature = "harness")]
     pub(crate) fn node(&self) -> Option<&NodeId> {
         self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()
     }
@@ -117,16 +117,20 @@ impl Finding {
         }
     }
 
-    /// Whether the finding includes this thread or task, or an equivalent one.
-    pub(super) fn shows(&self, party: &Party) -> bool {
-        let unordered = match self {
+    /// The threads and tasks that the finding lists besides its chain or cycle.
+    fn unordered(&self) -> &[Party] {
+        match self {
             Self::Cycle(Cycle { waiters: parties, .. })
             | Self::Chain(Chain { end: End::AnyOf(parties), .. })
             | Self::Request(Request { chain: Chain { end: End::AnyOf(parties), .. }, .. })
             | Self::Call(Call { chain: Chain { end: End::AnyOf(parties), .. }, .. }) => &parties[..],
             _ => &[],
-        };
-        self.parties().iter().chain(unordered).any(|it| it.is_alike(party))
+        }
+    }
+
+    /// Whether the finding includes this thread or task, or an equivalent one.
+    pub(super) fn shows(&self, party: &Party) -> bool {
+        self.parties().iter().chain(self.unordered()).any(|it| it.is_alike(party))
     }
 
     /// The finding's source locations, each with its node. The most important location comes first.
@@ -135,10 +139,27 @@ impl Finding {
         match self {
             Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) => call.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect(),
+            Self::Call(call) => {
+                call.place.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect()
+            }
             // The end of a request's wait chain is the most informative part, so list it first.
             Self::Request(_) => of_parties.rev().collect(),
             _ => of_parties.collect(),
         }
+    }
+
+    /// All source locations that the text of the finding may show, each with its node unless it is in the test itself.
+    pub(crate) fn locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
+        let own: Vec<&Location> = match self {
+            Self::Exit(exit) => exit.location.iter().collect(),
+            Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
+            Self::Call(Call { place, .. }) | Self::Test(place) => place.locations.iter().collect(),
+            _ => Vec::new(),
+        };
+        let mut all: Vec<_> = own.into_iter().map(|location| (self.node(), location)).collect();
+        for Party { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
+            all.extend(trace.frames.iter().filter_map(|frame| Some((Some(node), frame.location.as_ref()?))));
+        }
+        all
     }
 }

@@ -4,8 +4,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::problem::Problem;
+use super::problem::{Crash, Problem};
 use crate::api::incident::{Incident, Judged};
+use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Verdict;
 use crate::api::warning::Warning;
 use crate::diag::foreign::crashes::Kind;
@@ -47,7 +48,12 @@ impl Consequences {
             let exit = |it: Judged| if let Incident::Exit(exit) = it.incident { Some(exit) } else { None };
             let mut exits: Vec<Arc<_>> = crashes.drain(..).filter_map(exit).collect();
             exits.sort_by_key(|exit| exit.at);
-            Some(Problem::UnnoticedCrash(exits))
+            let crash = |exit: Arc<UnexpectedExit>| Crash {
+                text: exit.to_string(),
+                location: exit.location().cloned(),
+                was_stopping: exit.was_stopping(),
+            };
+            Some(Problem::UnnoticedCrash(exits.into_iter().map(crash).collect()))
         };
         Self { problem, warnings: lines(&incidents) }
     }
@@ -70,7 +76,7 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
     match kinds[..] {
         [] => None,
         [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
-        _ => Some(Problem::Warned { lines: lines(&warnings), kinds }),
+        _ => Some(Problem::Warned { lines: lines(&warnings), hint: Warning::hint(&kinds) }),
     }
 }
 

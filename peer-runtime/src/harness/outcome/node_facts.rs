@@ -3,18 +3,23 @@
 
 mod error_lines;
 mod pressure;
-mod readings;
 
+use serde::Serialize;
+
+use std::collections::HashMap;
 use std::time::Duration;
 
 pub(crate) use self::error_lines::{ErrorLine, ErrorLines};
 pub(crate) use self::pressure::Pressure;
-pub(crate) use self::readings::Readings;
-use crate::scope::Line;
+use crate::diag::line::Line;
+use crate::os::limits::Limits;
 use peer_base::diag::node_id::NodeId;
 
+/// The resource usage and the limits of each node that ran on this machine, keyed by node name.
+pub(crate) type Readings = HashMap<String, Limits>;
+
 /// The notable facts about the nodes of a test. Healthy nodes have none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct NodeFacts {
     /// Each kind of resource pressure, with the nodes that are under it. Pressures that have reached a limit come
     /// first.
@@ -28,7 +33,7 @@ impl NodeFacts {
     pub(crate) fn of(readings: &Readings, nodes: &[NodeId], output: &[Line], until: Duration) -> Self {
         let mut pressures: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
         for node in nodes {
-            let Some(pressure) = readings.of(&node.name).and_then(Pressure::of) else { continue };
+            let Some(pressure) = readings.get(&*node.name).and_then(Pressure::of) else { continue };
             match pressures.iter_mut().find(|(other, _)| *other == pressure) {
                 Some((_, nodes)) => nodes.push(node.clone()),
                 None => pressures.push((pressure, vec![node.clone()])),

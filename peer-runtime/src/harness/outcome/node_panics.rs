@@ -13,8 +13,9 @@ use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
 
 use crate::diag::foreign::crashes::{Report, printed_panic};
+use crate::diag::line::Line;
 use crate::origin::Snapshot;
-use crate::scope::{Line, Scope};
+use crate::scope::Scope;
 use crate::util::cargo;
 
 /// How long the nodes of a failed test may take to list their panics.

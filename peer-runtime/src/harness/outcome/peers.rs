@@ -9,9 +9,13 @@ use peer_node::protocol::registry;
 
 use super::node_facts::Readings;
 use super::node_panics::NodePanics;
+use super::place::{Place, RunningFunction};
 use super::problem::Problem;
-use crate::diag::fault_band::BandSpan;
+use super::report::Nodes;
+use crate::diag::description::Description;
+use crate::diag::timeline::BandSpan;
 use crate::origin::Snapshot;
+use crate::os;
 use crate::scope::Scope;
 
 /// The peers as they were when the attempt ended.
@@ -34,13 +38,10 @@ pub(crate) struct Peers {
     /// The resource usage and the limits of the peers, if the test failed.
     pub(crate) readings: Readings,
     /// The source location at which the test itself was waiting when it timed out.
-    pub(crate) place: Option<String>,
+    pub(crate) place: Option<Place>,
     /// The async functions that were waiting in the nodes when the snapshot was taken.
-    pub(crate) awaits: Vec<FunctionPlace>,
+    pub(crate) awaits: Vec<RunningFunction>,
 }
-
-/// A node name, a function that the node is running, and the function's current source location.
-pub(crate) type FunctionPlace = (String, String, String);
 
 impl Peers {
     /// Takes a snapshot of the peers of this scope and of the groups around it.
@@ -56,7 +57,7 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let is_failure = |problem: &&Problem| !problem.is_skip();
         let Some(problem) = problem.filter(is_failure) else { return Self::of(scope) };
-        let readings = Readings::take(Self::of(scope).all());
+        let readings = Self::of(scope).read_limits();
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, problem.is_timeout(), deadline);
         let left = deadline.left();
@@ -92,7 +93,11 @@ impl Peers {
         let waiting = peers.all().filter(|peer| with_awaits && !peer.is_at_barrier());
         let awaits = waiting.flat_map(|peer| {
             let places = peer.places(deadline).into_iter();
-            places.map(|(function, place)| (peer.name().to_owned(), function, place))
+            places.map(|(function, place)| RunningFunction {
+                node: peer.name().to_owned(),
+                function,
+                place: Place::of_reply(place),
+            })
         });
         Self { awaits: awaits.collect(), stacks, ..peers }
     }
@@ -115,12 +120,11 @@ impl Peers {
         self.own.iter().chain(&self.of_groups)
     }
 
-    /// Describes where the nodes' threads were, and where their async functions were waiting.
-    #[cfg(feature = "harness")]
-    pub(crate) fn places(&self) -> String {
-        let awaits = self.awaits.iter();
-        let awaits = awaits.map(|(node, function, place)| format!("\n{node}\n  `{function}` waits {place}\n"));
-        self.stacks.text() + &awaits.collect::<String>()
+    /// Reads the limits of the peers that still run. Call it before anything stops them.
+    fn read_limits(&self) -> Readings {
+        let (names, pids): (Vec<_>, Vec<_>) =
+            self.all().filter_map(|it| Some((it.name().to_owned(), it.local_pid()?))).unzip();
+        names.into_iter().zip(os::read_limits(&pids)).collect()
     }
 
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.
@@ -131,11 +135,32 @@ impl Peers {
     }
 
     /// The remote functions that the nodes were running, with their current source locations.
-    pub(crate) fn running(&self) -> Vec<FunctionPlace> {
+    pub(crate) fn running(&self) -> Vec<RunningFunction> {
         if self.stacks.is_empty() && self.awaits.is_empty() {
             return Vec::new();
         }
         let threads = self.stacks.running(&self.functions());
-        threads.into_iter().chain(self.awaits.iter().cloned()).collect()
+        let of_thread = |(node, function, trace)| RunningFunction { node, function, place: Place::of(&trace) };
+        threads.into_iter().map(of_thread).chain(self.awaits.iter().cloned()).collect()
     }
+
+    /// Describes the peers as plain data.
+    pub(super) fn described(&self) -> Nodes {
+        let running = self.running();
+        let all = |peers: &[Snapshot]| peers.iter().map(|peer| described(peer, &running)).collect();
+        Nodes { own: all(&self.own), of_groups: all(&self.of_groups), shared: all(&self.shared) }
+    }
+}
+
+/// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started
+/// by a cast.
+fn described(peer: &Snapshot, running: &[RunningFunction]) -> Description {
+    let mut running: Vec<_> = running.iter().filter(|it| it.node == peer.name()).collect();
+    let mut description = peer.description_with_places(|call| {
+        let at = running.iter().position(|it| it.function == call)?;
+        Some(&running.remove(at).place.innermost)
+    });
+    running.retain(|it| !peer.called().any(|call| call == it.function));
+    description.calls.extend(running.iter().map(|it| format!("`{}` {}, by a cast", it.function, it.place.innermost)));
+    description
 }

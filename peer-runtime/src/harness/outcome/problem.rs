@@ -1,31 +1,28 @@
 //! Why an attempt of a test or a hook did not pass.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
+use peer_base::diag::location::Location;
 use peer_base::util::timeouts;
-use peer_node::diag::error::Error;
+use serde::Serialize;
 
 use super::rank_failure::RankFailure;
-use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::warning::Warning;
 use crate::diag::foreign::client_errors::mentions_timeout;
+use crate::diag::foreign::places;
 use crate::diag::leak::Leak;
-use crate::harness::declare::BodyError;
-use crate::scope::Panicked;
 
 /// Why an attempt of a test or a hook did not pass.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) enum Problem {
     /// The body panicked.
     Panicked(PanicProblem),
     /// The body returned an error.
-    Returned(BodyError),
+    Returned(ErrorProblem),
     /// The body did not pass in one of the nodes.
     Rank(Box<RankFailure>),
     /// One of the nodes did not boot.
-    Boot(Error),
+    Boot(ErrorProblem),
     /// A linked peer went down. The string describes the peer's exit.
     Crashed(String),
     /// The test or hook exceeded its timetrap.
@@ -35,9 +32,9 @@ pub(crate) enum Problem {
     /// The test passed, but its peers leaked processes.
     Leaked(Vec<Leak>),
     /// The test passed, but linked peers crashed and the test did not notice.
-    UnnoticedCrash(Vec<Arc<UnexpectedExit>>),
-    /// The test passed, but strict mode forbids these warnings.
-    Warned { lines: Vec<String>, kinds: Vec<Warning> },
+    UnnoticedCrash(Vec<Crash>),
+    /// The test passed, but strict mode forbids these warnings. The hint says how to allow them.
+    Warned { lines: Vec<String>, hint: String },
     /// The body called `peer::skip` with this reason.
     Skipped(String),
     /// A hook before the test did not pass.
@@ -53,22 +50,91 @@ pub(crate) enum Problem {
 }
 
 /// A panic.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct PanicProblem {
     pub(crate) message: String,
     /// When the panic happened. This field and `location` are set only if this crate's panic hook saw the panic.
     pub(crate) at: Option<SystemTime>,
-    pub(crate) location: Option<String>,
-    /// The panic with its backtrace, if panics are recorded for the report.
-    pub(crate) recorded: Option<Box<Panicked>>,
+    pub(crate) location: Option<Location>,
+    /// The number of the panic among those that its scope has recorded.
+    pub(crate) number: Option<usize>,
+    pub(crate) backtrace: Option<String>,
+}
+
+/// An error.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct ErrorProblem {
+    /// The text of the error. An error of this library lacks its node's output, which a report shows elsewhere.
+    pub(crate) text: String,
+    /// When the error was returned.
+    pub(crate) at: Option<SystemTime>,
+    /// The `?` that returned the error.
+    pub(crate) location: Option<Location>,
+    pub(crate) own: Option<Box<OwnError>>,
+}
+
+/// What is known about an error of this library.
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct OwnError {
+    /// The text without the hint that suggests a longer time limit.
+    pub(crate) text_for_hang: String,
+    /// The full name of the node that the error is about.
+    pub(crate) node: Option<String>,
+    pub(crate) is_timeout: bool,
+    pub(crate) is_barrier: bool,
+    /// Whether a remote function has returned an error.
+    pub(crate) is_returned: bool,
+    /// Whether the error is a node's panic, crash or failed boot.
+    pub(crate) is_of_node: bool,
+    pub(crate) is_infrastructure: bool,
+}
+
+/// The exit of a linked peer that the test did not notice.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Crash {
+    /// Names the peer and says what happened, in one line.
+    pub(crate) text: String,
+    pub(crate) location: Option<Location>,
+    /// Whether the test had asked the peer to stop.
+    pub(crate) was_stopping: bool,
 }
 
 impl Problem {
+    /// An error that the harness itself raises now.
+    pub(crate) fn error(text: impl Into<String>) -> Self {
+        Self::Returned(ErrorProblem { text: text.into(), at: Some(SystemTime::now()), ..ErrorProblem::default() })
+    }
+
     /// The underlying problem, without the wrappers that say in which hook it happened.
     pub(crate) fn innermost(&self) -> &Self {
         match self {
             Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost(),
             problem => problem,
+        }
+    }
+
+    pub(crate) fn innermost_mut(&mut self) -> &mut Self {
+        match self {
+            Self::Init { problem, .. } | Self::End { problem, .. } | Self::Drop(problem) => problem.innermost_mut(),
+            problem => problem,
+        }
+    }
+
+    /// The message of the panic or the error, which may quote any client library. Empty for other problems.
+    pub(crate) fn message(&self) -> &str {
+        match self.innermost() {
+            Self::Panicked(panic) => &panic.message,
+            Self::Returned(error) | Self::Boot(error) => &error.text,
+            Self::Rank(failure) => &failure.message,
+            _ => "",
+        }
+    }
+
+    /// The full name of the node that the problem is about.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match self.innermost() {
+            Self::Rank(failure) => Some(&failure.node),
+            problem => problem.own_error()?.node.as_deref(),
         }
     }
 
@@ -86,7 +152,7 @@ impl Problem {
     pub(crate) fn at(&self) -> Instant {
         let at = match self.innermost() {
             Self::Panicked(panic) => panic.at,
-            Self::Returned(BodyError::Failed { at, .. } | BodyError::Other(_, at)) => Some(*at),
+            Self::Returned(error) => error.at,
             _ => None,
         };
         let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
@@ -106,24 +172,18 @@ impl Problem {
 
     /// Whether the test waited for something that did not happen in time.
     pub(crate) fn is_timeout(&self) -> bool {
-        let says_so = || mentions_timeout(&self.innermost().to_string());
         match self.innermost() {
             Self::TimedOut(_) | Self::Interrupted => true,
-            Self::Returned(error) => {
-                error.error().map_or_else(says_so, |error| error.is_timeout() || error.is_barrier())
-            }
-            Self::Panicked(_) => says_so(),
-            // Search only the reason: the full text contains the test and module names, which could mention a timeout.
-            Self::Rank(failure) => mentions_timeout(&failure.reason()),
+            Self::Returned(ErrorProblem { own: Some(own), .. }) => own.is_timeout || own.is_barrier,
+            Self::Returned(_) | Self::Panicked(_) | Self::Rank(_) => mentions_timeout(self.message()),
             _ => false,
         }
     }
 
-    /// Returns the underlying `peer::Error`, if there is one.
-    pub(crate) fn error(&self) -> Option<&Error> {
+    /// Returns the facts of the underlying `peer::Error`, if there is one.
+    pub(crate) fn own_error(&self) -> Option<&OwnError> {
         match self.innermost() {
-            Self::Returned(error) => error.error(),
-            Self::Boot(error) => Some(error),
+            Self::Returned(error) | Self::Boot(error) => error.own.as_deref(),
             _ => None,
         }
     }
@@ -132,15 +192,15 @@ impl Problem {
     pub(crate) fn panic_message(&self) -> Option<&str> {
         match self {
             Self::Panicked(panic) => Some(&panic.message),
-            Self::Rank(failure) => failure.panic().map(|panic| panic.message()),
+            Self::Rank(failure) => failure.is_panic().then_some(&failure.message),
             _ => None,
         }
     }
 
-    /// The recorded panic that caused the problem.
-    pub(crate) fn recorded_panic(&self) -> Option<&Panicked> {
+    /// The backtrace of the panic on the test's own thread, if `RUST_BACKTRACE` requests it.
+    pub(crate) fn backtrace(&self) -> Option<&str> {
         match self.innermost() {
-            Self::Panicked(panic) => panic.recorded.as_deref(),
+            Self::Panicked(panic) => panic.backtrace.as_deref(),
             _ => None,
         }
     }
@@ -149,27 +209,38 @@ impl Problem {
     pub(crate) fn is_infrastructure(&self) -> bool {
         match self {
             Self::Boot(_) | Self::NotRun(_) => true,
-            Self::Returned(error) => error.error().is_some_and(Error::is_infrastructure),
-            Self::Rank(failure) => failure.is_infrastructure(),
+            Self::Returned(error) => error.own.as_ref().is_some_and(|own| own.is_infrastructure),
+            Self::Rank(failure) => failure.is_infrastructure,
             Self::Init { problem, .. } => problem.is_infrastructure(),
             _ => false,
         }
     }
 
-    /// `file:line:column`, if it is known.
-    pub(crate) fn location(&self) -> Option<String> {
+    /// Where the code panicked or returned its error.
+    pub(crate) fn location(&self) -> Option<&Location> {
         match self.innermost() {
-            Self::Panicked(panic) => panic.location.clone(),
-            Self::Returned(BodyError::Failed { location, .. }) => Some(location.clone()),
-            Self::Rank(failure) => failure.location(),
+            Self::Panicked(panic) => panic.location.as_ref(),
+            Self::Returned(error) => error.location.as_ref(),
+            Self::Rank(failure) => failure.location.as_ref(),
             _ => None,
         }
     }
 
+    /// All source locations that the problem names: its own, those of its crashes, and those in its message and backtrace.
+    pub(crate) fn locations(&self) -> Vec<Location> {
+        let (crashes, backtrace) = match self.innermost() {
+            Self::UnnoticedCrash(crashes) => (&crashes[..], None),
+            Self::Rank(failure) => (&[][..], failure.backtrace.as_deref()),
+            problem => (&[][..], problem.backtrace()),
+        };
+        let own = self.location().into_iter().chain(crashes.iter().filter_map(|crash| crash.location.as_ref()));
+        own.cloned().chain(places::all(self.message())).chain(places::all(backtrace.unwrap_or_default())).collect()
+    }
+
     /// Removes the hint that suggests a longer time limit.
     pub(crate) fn without_timeout_hint(mut self) -> Self {
-        if let Self::Returned(BodyError::Error(error) | BodyError::Failed { error: Some(error), .. }) = &mut self {
-            *error = error.clone().without_timeout_hint();
+        if let Self::Returned(ErrorProblem { text, own: Some(own), .. }) = &mut self {
+            text.clone_from(&own.text_for_hang);
         }
         self
     }
@@ -188,14 +259,8 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Panicked(panic) => f.write_str(&panic.message),
-            // Omit the node output from the error, because the report shows it elsewhere.
-            Self::Returned(error) => match (error.error(), error) {
-                (Some(error), _) => write!(f, "{}", error.clone().without_output()),
-                (None, BodyError::Failed { text, .. } | BodyError::Other(text, _)) => f.write_str(text),
-                (None, BodyError::Error(error)) => write!(f, "{error}"),
-            },
+            Self::Returned(error) | Self::Boot(error) => f.write_str(&error.text),
             Self::Rank(failure) => write!(f, "{} {}", failure.subject(), failure.reason()),
-            Self::Boot(error) => write!(f, "{}", error.clone().without_output()),
             Self::Crashed(report) => write!(f, "a node went down: {report}"),
             Self::TimedOut(limit) => write!(f, "timed out after {}", timeouts::display(*limit)),
             Self::GraceExpired(limit) => {
@@ -209,17 +274,17 @@ impl fmt::Display for Problem {
                     .try_for_each(|(at, leak)| write!(f, "{}{leak}", if at == 0 { "" } else { "; " }))
             }
             Self::UnnoticedCrash(exits) => {
-                let lines: Vec<String> = exits.iter().map(ToString::to_string).collect();
+                let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
                 f.write_str(&lines.join("\n"))?;
-                if exits.iter().any(|exit| !exit.was_stopping()) {
+                if exits.iter().any(|exit| !exit.was_stopping) {
                     f.write_str("\n  help: if the test expects this exit, wait for it with the peer's `gone()`")?;
                 }
-                if exits.iter().any(|exit| exit.was_stopping()) {
+                if exits.iter().any(|exit| exit.was_stopping) {
                     f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
                 }
                 Ok(())
             }
-            Self::Warned { lines, kinds } => write!(f, "{}\n  help: {}", lines.join("\n"), Warning::hint(kinds)),
+            Self::Warned { lines, hint } => write!(f, "{}\n  help: {hint}", lines.join("\n")),
             Self::Skipped(why) => f.write_str(why),
             Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
             Self::Init { hook, problem } | Self::End { hook, problem, .. } => write!(f, "{hook} failed: {problem}"),

@@ -22,10 +22,10 @@ const LISTED: usize = 3;
 
 /// What a report says about the cause.
 #[derive(Debug, Default)]
-pub(super) struct Diagnosis {
-    pub(super) cause: Option<FirstCause>,
+pub(crate) struct Diagnosis {
+    pub(crate) cause: Option<FirstCause>,
     /// Findings that may be unrelated to the failure.
-    pub(super) asides: Vec<Counted>,
+    pub(crate) asides: Vec<Counted>,
 }
 
 pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
@@ -69,11 +69,11 @@ pub(super) fn rank(evidence: &Evidence) -> Diagnosis {
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
     }
     let mut paths = counted(paths);
-    paths.truncate(LISTED);
-    let is_open = proofs.is_empty() && !symptom.is_explained;
+    let is_open = proofs.is_empty() && !symptom.is_explained && !symptom.is_invalid_history;
     candidates.truncate(if is_open { LISTED } else { 0 });
     let missing = hang.missing.iter().take(if is_open { LISTED } else { 0 }).cloned().collect();
     let facts = if is_open { evidence.facts.clone() } else { NodeFacts::default() };
+    paths.truncate(if symptom.is_invalid_history { 0 } else { LISTED });
     let cause = FirstCause { proofs, paths, candidates, missing, facts };
     let is_empty =
         cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_empty() && cause.facts.is_empty();

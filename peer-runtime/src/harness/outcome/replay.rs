@@ -1,9 +1,8 @@
 //! How to rerun a failed test with the fault schedule or the crash state that is saved in its bundle.
 
-#[cfg(feature = "harness")]
 use std::path::Path;
 
-#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
+#[derive(Clone, Debug, serde::Serialize)]
 pub(crate) struct Replay {
     /// The environment variable that names the file.
     pub(crate) variable: &'static str,
@@ -14,7 +13,6 @@ pub(crate) struct Replay {
     pub(crate) can_shrink: bool,
 }
 
-#[cfg(feature = "harness")]
 impl Replay {
     /// The replay instructions that the report prints.
     pub(crate) fn text(&self, bundle: &Path) -> String {

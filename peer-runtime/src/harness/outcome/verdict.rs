@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use serde::Serialize;
+
 use super::problem::Problem;
-use crate::harness::declare::{ShouldPanic, Test};
 
 /// The verdict on a test or a hook.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) enum Verdict {
     Passed,
     /// The test passed on this attempt, after earlier attempts had failed.
@@ -30,7 +31,7 @@ pub(crate) enum Verdict {
 }
 
 /// The failure that prevented a test from running.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) enum SkippedBy {
     /// The test or group with this name failed earlier in the same sequence.
     Sequence(String),
@@ -57,19 +58,14 @@ impl Verdict {
         }
     }
 
-    /// The verdict on an attempt of `test`.
-    pub(crate) fn of_attempt(test: &Test, problem: Option<&Problem>) -> Self {
+    /// The verdict on an attempt of a test.
+    pub(crate) fn of_attempt(should_panic: ShouldPanic, problem: Option<&Problem>) -> Self {
         match problem {
-            problem if passes(test, problem) => Self::Passed,
+            problem if should_panic.accepts(problem) => Self::Passed,
             Some(Problem::Init { hook, problem }) if !problem.is_skip() => Self::Skipped(SkippedBy::Init(hook.clone())),
             Some(problem) => Self::of(problem),
             None => Self::Failed,
         }
-    }
-
-    /// The verdict on a test with `#[ignore]`.
-    pub(crate) fn ignored(test: &Test) -> Self {
-        Self::Ignored(test.ignore.unwrap_or_default().to_owned())
     }
 
     /// Whether this verdict fails the run.
@@ -86,14 +82,24 @@ impl Verdict {
     }
 }
 
-/// Whether `test` passes if its attempt ends with `problem`. This takes `#[should_panic]` into account.
-pub(crate) fn passes(test: &Test, problem: Option<&Problem>) -> bool {
-    match (test.should_panic, problem) {
-        (ShouldPanic::No, None) => true,
-        (ShouldPanic::Yes, Some(problem)) => problem.panic_message().is_some(),
-        (ShouldPanic::With(expected), Some(problem)) => {
-            problem.panic_message().is_some_and(|message| message.contains(expected))
+/// Whether a test must panic to pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum ShouldPanic {
+    /// A panic fails the test.
+    No,
+    /// The test must panic, with any message.
+    Yes,
+    /// The test must panic with a message that contains this text.
+    With(&'static str),
+}
+
+impl ShouldPanic {
+    /// Whether a test passes if its attempt ends with `problem`.
+    pub(crate) fn accepts(self, problem: Option<&Problem>) -> bool {
+        match (self, problem.map(Problem::panic_message)) {
+            (Self::No, None) | (Self::Yes, Some(Some(_))) => true,
+            (Self::With(expected), Some(Some(message))) => message.contains(expected),
+            _ => false,
         }
-        _ => false,
     }
 }

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use peer_base::util::mutex::Mutex;
 
 use super::evidence;
-use crate::harness::declare::BodyError;
 use crate::harness::event::Note;
 use crate::harness::outcome::{AttemptOutcome, Problem};
 use crate::harness::report::{self, PlainReport};
@@ -47,7 +46,7 @@ pub(super) fn add(mut test: Ended) {
         test.remarks.clear();
         print_warnings(&scope, std::mem::take(&mut test.warnings));
     }
-    let may_get_report = test.is_alone || test.outcome.problem.is_some() || test.crash.is_some();
+    let may_get_report = test.is_alone || test.outcome.attempt.problem.is_some() || test.crash.is_some();
     // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
     // of its peers contain the peers' directories on the other hosts.
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
@@ -115,7 +114,7 @@ pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
 
 impl Ended {
     fn seems_failed(&self) -> bool {
-        !self.reports.is_empty() || self.outcome.problem.is_some()
+        !self.reports.is_empty() || self.outcome.attempt.problem.is_some()
     }
 
     /// Reports the test if it has failed or has a crash, and clears its scope. Returns the directory that the test
@@ -150,14 +149,16 @@ impl Ended {
             Some(Problem::Warned { .. }) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
-            Some(crash) if !outcome.has_proof() => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
+            Some(crash) if !outcome.attempt.has_proof() => {
+                report::print_note(scope.name(), &Note::Problem(crash.to_string()))
+            }
             None if is_silent => {
-                let error = BodyError::other("see libtest's output for the reason".to_owned());
-                outcome = evidence::with_problem(&scope, outcome, Problem::Returned(error));
+                let error = Problem::error("see libtest's output for the reason");
+                outcome = evidence::with_problem(&scope, outcome, error);
             }
             _ => {}
         }
-        if outcome.problem.is_some() {
+        if outcome.attempt.problem.is_some() {
             let report = PlainReport::new(scope.name(), outcome);
             report.print();
             reports.push(report);

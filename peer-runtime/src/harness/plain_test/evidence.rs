@@ -3,7 +3,7 @@
 
 use peer_base::util::io_thread;
 
-use crate::harness::outcome::{AttemptOutcome, Peers, Problem};
+use crate::harness::outcome::{Attempt, AttemptOutcome, Peers, Problem};
 use crate::harness::run::nemesis;
 use crate::scope::{self, Scope};
 
@@ -19,25 +19,27 @@ pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
         io_thread::handle().block_on(scope.finish_crashes());
     }
     let peers = Peers::after(scope, problem.as_ref());
-    AttemptOutcome { problem, took, failed_at, peers, directory: scope.directory(), ..AttemptOutcome::default() }
+    let mut outcome = AttemptOutcome::new(problem, took, peers);
+    (outcome.failed_at, outcome.attempt.directory) = (failed_at, scope.directory());
+    outcome
 }
 
 /// Whether a report would add anything to what libtest prints.
 pub(super) fn is_worth_a_report(outcome: &AttemptOutcome) -> bool {
-    outcome.peers.has_any() || outcome.directory.is_some() || !scope::stale_handles().is_empty()
+    outcome.peers.has_any() || outcome.attempt.directory.is_some() || !scope::stale_handles().is_empty()
 }
 
 /// Completes `outcome` with the nodes' files, their output and the first cause.
 pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOutcome {
     outcome.keep_files(scope);
     outcome.note_tracing();
-    outcome.output = scope.output(&[], false);
-    outcome.drop_repeated_backtrace();
+    outcome.attempt.output = scope.output(&[], false);
+    outcome.attempt.drop_repeated_output();
     if let Some(at) = outcome.failed_at {
         outcome.diagnose(scope, at);
     }
     outcome.add_shared_output(scope);
-    outcome.comments.splice(0..0, scope.comments());
+    outcome.attempt.comments.splice(0..0, scope.comments());
     nemesis::add_evidence(&mut outcome, scope);
     outcome
 }
@@ -45,7 +47,8 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
 /// Replaces the problem in `outcome` with one that became known after the test had ended, and diagnoses the new
 /// problem.
 pub(super) fn with_problem(scope: &Scope, outcome: AttemptOutcome, problem: Problem) -> AttemptOutcome {
-    let AttemptOutcome { took, peers, directory, .. } = outcome;
-    let (problem, failed_at) = (Some(problem), Some(scope.since() + took));
-    diagnosed(scope, AttemptOutcome { problem, took, failed_at, peers, directory, ..AttemptOutcome::default() })
+    let AttemptOutcome { attempt: Attempt { took, directory, .. }, peers, .. } = outcome;
+    let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
+    (outcome.failed_at, outcome.attempt.directory) = (Some(scope.since() + took), directory);
+    diagnosed(scope, outcome)
 }

@@ -119,8 +119,8 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     let note = |note| report::print_note(scope.name(), &note);
     let mut outcome = evidence::now(&scope, problem);
     if !evidence::is_worth_a_report(&outcome) {
-        outcome.problem = None;
-    } else if outcome.problem.is_some() {
+        outcome.attempt.problem = None;
+    } else if outcome.attempt.problem.is_some() {
         outcome.keep_files(&scope);
     }
     for name in scope.spare_held() {
@@ -133,7 +133,7 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     // Only the end of the process shows whether a test that panicked has passed.
     let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
     let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
-    if outcome.problem.is_some() {
+    if outcome.attempt.problem.is_some() {
         outcome = evidence::diagnosed(&scope, outcome);
     }
     let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;

@@ -57,20 +57,20 @@ impl Human {
                 let head = format!("{} {} has been running for {}s", kind(running.kind), running.name, time.as_secs());
                 terminal.print(&format!("{head}\n{}", activity.text()));
             }
-            Message::Result(result) => self.result(result, terminal),
+            Message::Result { result, done } => self.result(result, *done, terminal),
             Message::Exit(_) => self.print_failures("failures so far:", terminal),
         }
     }
 
-    fn result(&mut self, result: &Rendered<'_>, terminal: &mut Terminal) {
-        let (finished, palette) = (result.finished, terminal.palette());
-        let (name, verdict) = (&finished.name, &finished.verdict);
+    fn result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
+        let (report, palette) = (result.report, terminal.palette());
+        let (name, verdict) = (&report.name, &report.verdict);
         if self.terse {
-            terminal.print(&self.character(verdict, finished.done, palette));
+            terminal.print(&self.character(verdict, done, palette));
         } else {
             let word = palette.verdict(verdict, word(verdict));
-            let round = round(finished).map(|round| format!(" [{round}]")).unwrap_or_default();
-            let time = if self.times { format!(" <{}>", seconds(result.took)) } else { String::new() };
+            let round = round(report).map(|round| format!(" [{round}]")).unwrap_or_default();
+            let time = if self.times { format!(" <{}>", seconds(result.last.took)) } else { String::new() };
             terminal.print(&format!("test {name} ... {word}{round}{time}\n"));
         }
         if verdict.fails() {

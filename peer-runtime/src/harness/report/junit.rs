@@ -30,7 +30,7 @@ pub(super) struct JUnit {
 }
 
 impl JUnit {
-    /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
+    /// Creates the report file, with a placeholder which says that the run has not report. The final report replaces
     /// the placeholder.
     pub(super) fn create(path: &Path) -> Result<Self, String> {
         let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
@@ -57,7 +57,7 @@ impl JUnit {
                 self.suite.add_property(("seed", seed.to_string().as_str()));
                 return;
             }
-            Message::Result(result) => return self.add(result),
+            Message::Result { result, .. } => return self.add(result),
             Message::Event(Event::RunFinished(summary)) => {
                 self.suite.set_time(summary.took);
                 if summary.interrupted {
@@ -75,21 +75,21 @@ impl JUnit {
     }
 
     fn add(&mut self, result: &Rendered<'_>) {
-        let finished = result.finished;
+        let report = result.report;
         let name = self.case_name(result);
         // Jenkins' schema allows properties only on suites. So each property is added to the suite, with the test's
         // name as a prefix.
         let mut add = |what: &str, value: &str| {
             self.suite.add_property(Property::new(text(&format!("{name}: {what}")), text(value)));
         };
-        if result.attempt > 1 {
-            add("attempt", &result.attempt.to_string());
+        if result.report.attempt > 1 {
+            add("attempt", &result.report.attempt.to_string());
         }
-        if finished.rounds > 1 {
-            add("round", &format!("{} of {}", finished.round, finished.rounds));
+        if report.rounds > 1 {
+            add("round", &format!("{} of {}", report.round, report.rounds));
         }
         // Omit the node properties for tests that pass, because viewers show a row for each property.
-        for (node, _) in result.details.nodes.all().filter(|_| finished.verdict != Verdict::Passed) {
+        for (node, _) in result.last.nodes.all().filter(|_| report.verdict != Verdict::Passed) {
             add(&format!("node {}", node.node), &node.options);
         }
         for comment in &result.details.comments {
@@ -97,11 +97,11 @@ impl JUnit {
         }
         let mut case = TestCase::new(text(&name), status(result));
         case.set_classname(self.suite.name.clone());
-        case.set_time(result.took);
+        case.set_time(result.last.took);
         // Jenkins turns an `[[ATTACHMENT|path]]` marker into a link. GitLab does, too, if the path is relative to the
         // project directory.
         let project = std::env::var_os("CI_PROJECT_DIR").unwrap_or_default();
-        let attachment = result.details.bundle.iter().map(|page| page.strip_prefix(&project).unwrap_or(page));
+        let attachment = result.last.bundle.page.iter().map(|page| page.strip_prefix(&project).unwrap_or(page));
         let attachment = attachment.map(|page| format!("[[ATTACHMENT|{}]]\n", page.display()));
         let output = attachment.collect::<String>() + result.details.timeline(Palette::Plain).trim_start();
         if !output.is_empty() {
@@ -113,14 +113,14 @@ impl JUnit {
     /// Returns a unique test case name, because CI systems merge test cases with the same name. The first duplicate
     /// becomes `NAME (2)`.
     fn case_name(&mut self, result: &Rendered<'_>) -> String {
-        let finished = result.finished;
-        let round = if finished.rounds > 1 { format!(" (round {})", finished.round) } else { String::new() };
-        let name = finished.name.clone() + &round;
+        let report = result.report;
+        let round = if report.rounds > 1 { format!(" (round {})", report.round) } else { String::new() };
+        let name = report.name.clone() + &round;
         let mut names = std::iter::once(name.clone()).chain((2..).map(|number| format!("{name} ({number})")));
         names.find(|name| self.names.insert(name.clone())).unwrap_or(name)
     }
 
-    /// Writes the results so far, and an error that says that the run has not finished.
+    /// Writes the results so far, and an error that says that the run has not report.
     fn write_unfinished(&self, why: &str) -> io::Result<()> {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
         status.set_type("not ended").set_message(text(why));
@@ -153,7 +153,7 @@ impl JUnit {
 }
 
 fn status(result: &Rendered<'_>) -> TestCaseStatus {
-    let verdict = &result.finished.verdict;
+    let verdict = &result.report.verdict;
     if verdict.is_skip() {
         let mut status = TestCaseStatus::skipped();
         let by_failure = matches!(verdict, Verdict::Skipped(_));
@@ -171,7 +171,7 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
         }
     };
     for earlier in &result.earlier {
-        let (kind, ty) = failure(&earlier.verdict).unwrap_or((NonSuccessKind::Failure, "failed"));
+        let (kind, ty) = failure(&earlier.attempt.verdict()).unwrap_or((NonSuccessKind::Failure, "failed"));
         let mut rerun = TestRerun::new(kind);
         rerun.set_type(ty).set_message(text(&earlier.headline)).set_description(text(&earlier.text()));
         status.add_rerun(rerun);

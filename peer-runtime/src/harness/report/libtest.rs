@@ -13,11 +13,10 @@ use peer_base::util::{sanitize, setting};
 use super::plain;
 use super::render::notes;
 use super::render::palette::Palette;
-use super::render::result::round;
+use super::render::result::{Rendered, round};
 use super::uncaptured;
-use crate::harness::declare::ShouldPanic;
-use crate::harness::event::{Event, Finished};
-use crate::harness::outcome::Problem;
+use crate::harness::event::Event;
+use crate::harness::outcome::{Finished, ShouldPanic};
 use crate::harness::settings;
 
 fn has_argument(names: &[&str]) -> bool {
@@ -85,8 +84,8 @@ impl Libtest {
             }
             Event::Interrupted => self.is_interrupted = true,
             #[cfg(feature = "harness")]
-            Event::Retried(finished) => self.bundles.retried(&finished),
-            Event::UnitFinished(finished) => self.finished(&finished),
+            Event::Retried(finished) => self.bundles.retried(*finished),
+            Event::UnitFinished { mut finished, .. } => self.finished(&mut finished),
             Event::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part of the failure
                 // reason.
@@ -98,55 +97,44 @@ impl Libtest {
         }
     }
 
-    fn finished(&mut self, finished: &Finished) {
-        let fails = finished.verdict.fails();
-        if let Some(last) = finished.attempts.last().filter(|_| !fails) {
+    fn finished(&mut self, finished: &mut Finished) {
+        #[cfg(feature = "harness")]
+        self.bundles.record(finished);
+        let report = &finished.report;
+        let fails = report.verdict.fails();
+        if let Some(last) = report.attempts.last().filter(|_| !fails) {
             last.output
                 .iter()
                 .filter(|line| !line.is_shown)
                 .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
                 .for_each(|line| self.print(Palette::Plain, &line));
         }
-        #[cfg(feature = "harness")]
-        let result = self.bundles.rendered(finished);
-        #[cfg(not(feature = "harness"))]
-        let result = super::render::result::Rendered::of(finished);
+        let result = Rendered::of(report);
         for (at, earlier) in result.earlier.iter().enumerate() {
             self.print(
                 Palette::Plain,
-                &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.attempt),
+                &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.report.attempt),
             );
         }
         uncaptured::announce(&result);
-        let problem = finished.decisive().and_then(|attempt| attempt.problem.as_ref());
+        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
         let is_panic = problem.is_some_and(|problem| problem.panic_message().is_some());
-        let expects_panic = finished.test.is_some_and(|test| test.should_panic != ShouldPanic::No);
+        let expects_panic = report.test().is_some_and(|test| test.should_panic != ShouldPanic::No);
         if !fails {
             return;
         }
-        if let Some(round) = round(finished) {
+        if let Some(round) = round(report) {
             self.print(Palette::Plain, &round);
         }
         // Libtest itself reports a missing panic, and a panic with an unexpected message.
         if expects_panic && (is_panic || problem.is_none()) {
-            let page = result.details.bundle.iter().map(|page| format!("its bundle: {}", page.display()));
+            let page = result.last.bundle.page.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
         let palette = palette_of_reports();
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
         self.print(palette, &(cause + &result.details.text(palette)));
-        let has_first_cause = finished.decisive().is_some_and(|attempt| attempt.first_cause.is_some());
-        match problem.map(Problem::innermost) {
-            // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
-            // line directly precedes the panic message. So repeat the panic's first line after the headline.
-            Some(panic @ Problem::Panicked(_)) if has_first_cause => {
-                let (name, location) = (&finished.name, panic.location().unwrap_or_default());
-                self.headline = Some(format!("{}\nthread '{name}' panicked at {location}", result.headline));
-            }
-            // The standard library has already printed the panic, and nextest finds it there.
-            Some(Problem::Panicked(_)) => {}
-            _ => self.headline = Some(result.headline),
-        }
+        self.headline = result.reason_for_nextest().or(self.headline.take());
     }
 
     /// Prints `text` with `eprintln!`, so that libtest captures it. After an interrupt, prints it uncaptured.

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::json;
 use super::message::Message;
 use super::object::Object;
 use super::render::palette::Palette;
 use super::render::result::skip_reason;
 use super::terminal::Terminal;
+use super::{json, result_json};
 use crate::harness::event::{Event, Summary, UnitKind};
 
 #[derive(Default)]
@@ -29,15 +29,15 @@ impl LibtestJson {
                 print(test("started", &running.name));
             }
             // A failed hook counts as a test.
-            Message::Result(result) if result.finished.test.is_some() || result.finished.verdict.fails() => {
-                let (name, verdict) = (&result.finished.name, &result.finished.verdict);
+            Message::Result { result, .. } if result.report.test().is_some() || result.report.verdict.fails() => {
+                let (name, verdict) = (&result.report.name, &result.report.verdict);
                 self.summary.count(UnitKind::Test, verdict);
                 if !self.started.remove(name) {
                     print(test("started", name));
                 }
                 let report =
                     verdict.fails().then(|| Palette::Plain.sanitize(&result.failure(Palette::Plain)).into_owned());
-                let event = test(json::words(verdict).0, name).with("exec_time", result.took.as_secs_f64());
+                let event = test(result_json::words(verdict).0, name).with("exec_time", result.last.took.as_secs_f64());
                 print(event.with_some("stdout", report).with_some("message", skip_reason(verdict)));
             }
             Message::Event(Event::RunFinished(summary)) => print(json::run_finished(summary)),

@@ -20,8 +20,10 @@ impl Nextest {
         match message {
             // Collect only failures. If a test was skipped because a hook failed, the hook's own headline already gives
             // the reason.
-            Message::Result(result) if result.finished.verdict.fails() => self.headlines.push(result.headline.clone()),
-            Message::Result(result) => uncaptured::announce(result),
+            Message::Result { result, .. } if result.report.verdict.fails() => {
+                self.headlines.push(result.headline.clone())
+            }
+            Message::Result { result, .. } => uncaptured::announce(result),
             Message::Exit(why) => {
                 self.headlines.push((*why).to_owned());
                 self.print(terminal);

@@ -10,9 +10,9 @@ const ROOM: usize = 4096;
 
 /// A JSON object whose fields keep the order in which they were added.
 #[derive(Default)]
-pub(super) struct Object<'a>(Vec<(&'static str, Value<'a>)>);
+pub(crate) struct Object<'a>(Vec<(&'static str, Value<'a>)>);
 
-pub(super) enum Value<'a> {
+pub(crate) enum Value<'a> {
     Text(Cow<'a, str>),
     Integer(u64),
     Float(f64),
@@ -23,29 +23,29 @@ pub(super) enum Value<'a> {
 }
 
 impl<'a> Object<'a> {
-    pub(super) fn event(of: &'a str, event: &'a str) -> Self {
+    pub(crate) fn event(of: &'a str, event: &'a str) -> Self {
         Self::default().with("type", of).with("event", event)
     }
 
-    pub(super) fn with(mut self, field: &'static str, value: impl Into<Value<'a>>) -> Self {
+    pub(crate) fn with(mut self, field: &'static str, value: impl Into<Value<'a>>) -> Self {
         self.0.push((field, value.into()));
         self
     }
 
     /// Adds the field if there is a value.
-    pub(super) fn with_some(self, field: &'static str, value: Option<impl Into<Value<'a>>>) -> Self {
+    pub(crate) fn with_some(self, field: &'static str, value: Option<impl Into<Value<'a>>>) -> Self {
         match value {
             Some(value) => self.with(field, value),
             None => self,
         }
     }
 
-    pub(super) fn with_all(self, field: &'static str, objects: impl Iterator<Item = Self>) -> Self {
+    pub(crate) fn with_all(self, field: &'static str, objects: impl Iterator<Item = Self>) -> Self {
         self.with(field, objects.collect::<Vec<_>>())
     }
 
     /// Serializes the object as one line. Escapes `##[`, which GitHub's runner would interpret as a command.
-    pub(super) fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         let mut buffer = vec![0; ROOM];
         loop {
             match serde_json_core::to_slice(self, &mut buffer) {

@@ -43,10 +43,10 @@ impl Progress {
                 self.remove(&running.name);
                 self.entries.push(ProgressEntry { running: Arc::clone(running), reported: 0 });
             }
-            Event::UnitFinished(finished) => {
-                self.remove(&finished.name);
-                self.done = finished.done;
-                self.failed += usize::from(finished.verdict.fails());
+            Event::UnitFinished { finished, done } => {
+                self.remove(&finished.report.name);
+                self.done = *done;
+                self.failed += usize::from(finished.report.verdict.fails());
             }
             Event::HookPassed { name } => self.remove(name),
             _ => {}

@@ -8,4 +8,5 @@ pub(super) mod notes;
 pub(super) mod palette;
 pub(super) mod result;
 pub(super) mod short_names;
+pub(super) mod stacks;
 mod waits;

@@ -13,6 +13,7 @@ use super::nextest::Nextest;
 use super::plain;
 use super::progress::Progress;
 use super::render::notes::{self, Activity};
+use super::render::result::Rendered;
 use super::settings::{Format, ReportSettings};
 use super::terminal::Terminal;
 use crate::harness::declare::Test;
@@ -134,10 +135,10 @@ impl Reporter {
                 self.terminal.note(&notes::note(&name, &note));
                 super::uncaptured::repeat_caveat(&name, &note);
             }
-            Event::Retried(finished) => self.bundles.retried(&finished),
-            Event::UnitFinished(finished) => {
-                let result = self.bundles.rendered(&finished);
-                self.send(&Message::Result(&result));
+            Event::Retried(finished) => self.bundles.retried(*finished),
+            Event::UnitFinished { mut finished, done } => {
+                self.bundles.record(&mut finished);
+                self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
             }
             Event::ProcessExits { running, printed } => {
                 let missing = self.progress.tests.saturating_sub(self.progress.done);

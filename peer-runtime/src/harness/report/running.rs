@@ -22,6 +22,7 @@ pub(crate) fn print_running() {
 
 fn text(running: &Running) -> String {
     let peers = Peers::looked_at(&running.scope, true, Deadline::after(QUESTIONS));
+    let stacks = super::render::stacks::listing(&peers.stacks.nodes(), &peers.awaits);
     let since = seconds(running.since.elapsed());
-    format!("[peer] {} has been running for {since}\n{}{}", running.name, Activity::of(running).text(), peers.places())
+    format!("[peer] {} has been running for {since}\n{}{}", running.name, Activity::of(running).text(), stacks)
 }

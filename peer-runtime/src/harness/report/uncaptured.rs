@@ -18,19 +18,19 @@ use crate::os::{self, processes};
 const PROGRESS_LINES: usize = 10;
 
 /// Prints the reason if the test was skipped, or passed only on a retry.
-pub(super) fn announce(Rendered { finished, earlier, .. }: &Rendered<'_>) {
-    let what = match &finished.verdict {
-        Verdict::Ignored(_) if finished.test.is_some() => {
-            format!("skipped: {}", skip_reason(&finished.verdict).as_deref().unwrap_or("no reason given"))
+pub(super) fn announce(Rendered { report, earlier, .. }: &Rendered<'_>) {
+    let what = match &report.verdict {
+        Verdict::Ignored(_) if report.test().is_some() => {
+            format!("skipped: {}", skip_reason(&report.verdict).as_deref().unwrap_or("no reason given"))
         }
         Verdict::Flaky { attempt } => {
-            let pages = earlier.iter().flat_map(|earlier| &earlier.bundle);
+            let pages = earlier.iter().flat_map(|earlier| &earlier.attempt.bundle.page);
             let pages: String = pages.map(|page| format!("\n  failed attempt: {}", page.display())).collect();
             format!("is flaky: it passed on attempt {attempt}{pages}")
         }
         _ => return,
     };
-    let line = format!("[peer] `{}` {what}", finished.name);
+    let line = format!("[peer] `{}` {what}", report.name);
     plain::print(&line);
     show_in_nextest(&line);
 }

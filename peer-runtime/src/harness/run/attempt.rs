@@ -11,10 +11,12 @@ use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
 use super::worker::{Job, Purpose, Worker};
 use crate::api::warning::Policy;
-use crate::harness::declare::{Body, Fixtures, Hook, Inputs, ShouldPanic, Test, TestStatus, Value};
+use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
-use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Problem, passes};
+use crate::harness::outcome::{
+    AttemptOutcome, Blocked, Consequences, Ended, Problem, ShouldPanic, claim_panic, returned,
+};
 use crate::scope::{Conclusion, Scope, Show};
 
 /// What a test inherits from its groups.
@@ -76,52 +78,53 @@ pub(super) fn run(
     // An init hook that returns after its time limit has not passed.
     let close_inits = || passed = passing.lock().take().unwrap_or_default();
     let mut problem = worker.run_then(around.limit, Purpose::OnlyWork, job, close_inits).err();
-    let failed_at = problem.as_ref().filter(|_| !passes(test, problem.as_ref())).map(|problem| problem.at());
+    let failed_at =
+        problem.as_ref().filter(|_| !test.should_panic.accepts(problem.as_ref())).map(|problem| problem.at());
     // Take the recorded skip now, because the end hooks may also call `skip`.
     let lost_skip = scope.panics().take_skip().filter(|_| !problem.as_ref().is_some_and(Problem::is_skip));
     let took = since.elapsed();
     if let Some(Level { init: Some(init), .. }) = around.levels.get(passed.len()) {
         problem = problem.map(|problem| problem.in_init(init.path()));
     }
-    let (peers, labels) = (worker.take_peers(), scope.labels());
-    let outcome = AttemptOutcome { problem, took, peers, labels, ..AttemptOutcome::default() };
+    let mut outcome = AttemptOutcome::new(problem, took, worker.take_peers());
+    outcome.attempt.labels = scope.labels();
     let mut teardown = Teardown { test, around, worker, outcome, failed_at, abandoned: Vec::new() };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
-    let why = if teardown.outcome.problem.is_some() { "the test failed" } else { "the test ended" };
+    let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
     let conclusion = teardown.worker.conclude(why);
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     apply(test, &mut outcome, conclusion, sink);
-    scope.panics().remove(outcome.problem.as_ref().and_then(Problem::recorded_panic));
-    let passes = passes(test, outcome.problem.as_ref());
-    let has_report = !passes && !outcome.problem.as_ref().is_some_and(Problem::is_skip);
+    let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
+    let has_report = !passes && !outcome.attempt.is_skip();
+    outcome.attempt.problem.iter_mut().for_each(|problem| claim_panic(problem, &scope, has_report));
     if has_report {
         outcome.keep_files(&scope);
         outcome.note_tracing();
         #[cfg(feature = "faults")]
-        if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.problem, scope.progress().finish()) {
+        if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.attempt.problem, scope.progress().finish()) {
             let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; a check that \
                 blocks its thread cannot time out, and needs `spawn_blocking`";
-            outcome.comments.push(format!("an exploration was still running ({progress}); {hint}"));
+            outcome.attempt.comments.push(format!("an exploration was still running ({progress}); {hint}"));
         }
     }
     // Include the output of the groups' peers only if the test failed.
-    outcome.output = scope.output(if passes { &[] } else { scope.outer() }, true);
-    outcome.drop_repeated_backtrace();
+    outcome.attempt.output = scope.output(if passes { &[] } else { scope.outer() }, true);
+    outcome.attempt.drop_repeated_output();
     if let Some(at) = failed_at {
         crate::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
     }
-    outcome.comments.splice(0..0, scope.comments());
+    outcome.attempt.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
     // test had continued.
-    let may_have_skipped = outcome.problem.as_ref().is_some_and(Problem::is_abandoned);
-    outcome.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
-    outcome.directory = match scope.clear(!has_report) {
+    let may_have_skipped = outcome.attempt.problem.as_ref().is_some_and(Problem::is_abandoned);
+    outcome.attempt.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
+    outcome.attempt.directory = match scope.clear(!has_report) {
         Ok(Some(directory)) if !has_report => {
             sink.note(&test.path(), Note::DirectoryKept(directory));
             None
@@ -134,7 +137,7 @@ pub(super) fn run(
     };
     if !has_report {
         scope.note_stale_handles();
-        let blocked = outcome.blocked.iter().cloned();
+        let blocked = outcome.attempt.blocked.iter().cloned();
         blocked.for_each(|blocked| sink.note(&test.path(), Note::Blocked(blocked)));
     }
     scope.forget_peers();
@@ -154,7 +157,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                 let value = match init {
                     Some(init) => (init.run)(&Inputs { fixtures: visible(fixtures), ..Inputs::default() })
                         .await
-                        .map_err(Problem::Returned)?,
+                        .map_err(returned)?,
                     None => None,
                 };
                 // If the harness has abandoned the attempt, `passed` holds `None`. The early return then drops the
@@ -168,7 +171,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
             let nodes = booting.nodes().await?;
             match test.body {
                 Body::Here(body) => {
-                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Problem::Returned)
+                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(returned)
                 }
                 Body::Everywhere(_) => everywhere::run(test, &nodes).await,
             }
@@ -199,7 +202,7 @@ impl Teardown<'_> {
             let Level { end: Some(end), fixtures, limit, .. } = &around.levels[last] else { continue };
             // First give an abandoned body time to drop the values that it owns.
             self.worker.settle();
-            let status = Some(status(self.test, self.outcome.problem.as_ref()));
+            let status = Some(status(self.test, self.outcome.attempt.problem.as_ref()));
             let inputs = Inputs { status, fixtures: with(fixtures, &passed[..=last]), ..Inputs::default() };
             if let Err(problem) = self.run_beside(end.path(), *limit, hook_job(end, inputs))
                 && !problem.is_skip()
@@ -248,19 +251,19 @@ impl Teardown<'_> {
     }
 
     fn passes(&self) -> bool {
-        passes(self.test, self.outcome.problem.as_ref())
+        self.test.should_panic.accepts(self.outcome.attempt.problem.as_ref())
     }
 
     /// Records that `hook` failed. A test that passed or was skipped now fails. A test that had already failed keeps
     /// its first problem, and its report also lists the hook's problem.
-    fn fail(&mut self, hook: String, problem: Problem) {
-        let after_skip = self.outcome.problem.as_ref().is_some_and(Problem::is_skip);
+    fn fail(&mut self, hook: String, mut problem: Problem) {
+        let after_skip = self.outcome.attempt.is_skip();
         if after_skip || self.passes() {
             self.failed_at = Some(problem.at());
-            self.outcome.problem = Some(Problem::End { hook, after_skip, problem: Box::new(problem) });
+            self.outcome.attempt.problem = Some(Problem::End { hook, after_skip, problem: Box::new(problem) });
         } else {
-            self.worker.scope().panics().remove(problem.recorded_panic());
-            self.outcome.later.push((hook, problem));
+            claim_panic(&mut problem, self.worker.scope(), true);
+            self.outcome.attempt.later.push((hook, problem));
         }
     }
 
@@ -268,13 +271,15 @@ impl Teardown<'_> {
     /// ended.
     fn join(self, since: Instant) -> AttemptOutcome {
         let Self { test, mut worker, mut outcome, abandoned, .. } = self;
-        outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
+        outcome.attempt.blocked.extend(worker.join(since).map(|after| Blocked { hook: None, after }));
         // A crash that happened just before the scope ended also fails the test.
-        if outcome.problem.as_ref().is_none_or(Problem::is_skip) || passes(test, outcome.problem.as_ref()) {
-            outcome.problem = worker.take_crash().map(Problem::Crashed).or(outcome.problem);
+        if outcome.attempt.problem.as_ref().is_none_or(Problem::is_skip)
+            || test.should_panic.accepts(outcome.attempt.problem.as_ref())
+        {
+            outcome.attempt.problem = worker.take_crash().map(Problem::Crashed).or(outcome.attempt.problem);
         }
         for (hook, mut worker) in abandoned {
-            outcome.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
+            outcome.attempt.blocked.extend(worker.join(since).map(|after| Blocked { hook: Some(hook), after }));
         }
         outcome
     }
@@ -283,11 +288,11 @@ impl Teardown<'_> {
 /// Lets the incidents of the test's scope replace a pass or a skip, and reports the warnings.
 fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, sink: &EventSink) {
     if let Some(error) = conclusion.lost_network {
-        let consequence = outcome.problem.replace(Problem::NotRun(error.to_string()));
-        outcome.comments.extend(consequence.map(|problem| problem.to_string()));
+        let consequence = outcome.attempt.problem.replace(Problem::NotRun(error.to_string()));
+        outcome.attempt.comments.extend(consequence.map(|problem| problem.to_string()));
     }
-    let ended = match &outcome.problem {
-        problem if passes(test, problem.as_ref()) => Ended::Passed,
+    let ended = match &outcome.attempt.problem {
+        problem if test.should_panic.accepts(problem.as_ref()) => Ended::Passed,
         Some(problem) if problem.is_skip() => Ended::Skipped,
         _ => Ended::Failed,
     };
@@ -295,20 +300,22 @@ fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, sink
     if ended != Ended::Failed {
         warnings.iter().for_each(|line| sink.note(&test.path(), Note::Caveat(line.clone())));
     }
-    outcome.problem = problem.or(outcome.problem.take());
+    outcome.attempt.problem = problem.or(outcome.attempt.problem.take());
     // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.
-    outcome.comments.extend(warnings);
-    outcome.comments.extend(Consequences::of_group(conclusion.of_groups, ended));
+    outcome.attempt.comments.extend(warnings);
+    outcome.attempt.comments.extend(Consequences::of_group(conclusion.of_groups, ended));
 }
 
 /// The `TestStatus` that is passed to the `end_per_testcase` hooks.
 fn status(test: &Test, problem: Option<&Problem>) -> TestStatus {
     match problem {
-        problem if passes(test, problem) => TestStatus::Passed,
+        problem if test.should_panic.accepts(problem) => TestStatus::Passed,
         Some(Problem::TimedOut(limit)) => TestStatus::TimedOut(*limit),
         Some(problem) if problem.is_skip() => TestStatus::Skipped(problem.to_string()),
         Some(Problem::Init { hook, problem }) => TestStatus::Skipped(format!("`{hook}` failed: {problem}")),
-        Some(problem) => TestStatus::Failed { reason: problem.to_string(), place: problem.location() },
+        Some(problem) => {
+            TestStatus::Failed { reason: problem.to_string(), place: problem.location().map(ToString::to_string) }
+        }
         None => TestStatus::Failed {
             reason: "it did not panic as expected".to_owned(),
             place: Some(test.place.to_string()),

@@ -9,7 +9,7 @@ use peer_node::diag::error::Error;
 
 use crate::api::options::StartOptions;
 use crate::harness::declare::{BodyError, Each, Member, Test};
-use crate::harness::outcome::Problem;
+use crate::harness::outcome::{Problem, not_booted, returned};
 use crate::origin::{AfterRestart, Handle, Peer};
 use crate::scope::{Nodes, Scope, ct_peer};
 
@@ -44,12 +44,12 @@ impl Booting {
                 later.iter_mut().for_each(|boot| advance(boot, cx));
                 boot.as_mut().poll(cx)
             });
-            nodes.push(booted.await.map_err(Problem::Boot)?);
+            nodes.push(booted.await.map_err(not_booted)?);
             left = later;
         }
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
-                each(node.clone(), rank).await.map_err(Problem::Returned)?;
+                each(node.clone(), rank).await.map_err(returned)?;
                 node.after_restart(again(each, node.weak(), rank));
             }
         }
@@ -66,7 +66,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         options.ports = member.ports().clone();
         options.network = member.endpoint().map(Some);
         if let Some(configure) = test.member_options {
-            options = configure(options, member).map_err(|failure| Problem::Returned(BodyError::of(failure)))?;
+            options = configure(options, member).map_err(|failure| returned(BodyError::of(failure)))?;
         }
         options.label = Some(test.label(member.rank()).into());
         if !test.versions.is_empty() {
@@ -77,7 +77,7 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         advance(&mut boot, &mut Context::from_waker(Waker::noop()));
         Ok(boot)
     };
-    Member::plan(test.nodes, test.ports, scope).map_err(Problem::Boot)?.iter().map(start).collect()
+    Member::plan(test.nodes, test.ports, scope).map_err(not_booted)?.iter().map(start).collect()
 }
 
 /// Polls a boot once. If it has completed, stores the result so that the next poll returns it.
@@ -94,7 +94,7 @@ fn again(each: Each, node: Weak<Handle>, rank: usize) -> AfterRestart {
         let prepared = node.upgrade().map(|node| each(Peer::from_handle(node), rank));
         Box::pin(async move {
             match prepared {
-                Some(prepared) => prepared.await.map_err(|error| Problem::Returned(error).to_string()),
+                Some(prepared) => prepared.await.map_err(|error| returned(error).to_string()),
                 None => Ok(()),
             }
         })

@@ -11,7 +11,7 @@ use super::nemesis;
 use super::worker::{Job, Purpose, Worker};
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Peers, Problem};
+use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Peers, Problem, claim_panic, returned};
 use crate::scope::{Scope, Show};
 
 /// Why the scope of a group ends.
@@ -78,16 +78,16 @@ impl GroupScope {
 
     fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
         let peers = self.worker.take_peers();
-        self.complete(AttemptOutcome { took, peers, ..AttemptOutcome::default() }, problem)
+        self.complete(AttemptOutcome::new(None, took, peers), problem)
     }
 
-    fn complete(&mut self, mut outcome: AttemptOutcome, problem: Problem) -> Box<AttemptOutcome> {
+    fn complete(&mut self, mut outcome: AttemptOutcome, mut problem: Problem) -> Box<AttemptOutcome> {
         let (scope, failed_at) = (self.scope().clone(), problem.at());
-        scope.panics().remove(problem.recorded_panic());
-        outcome.directory = if problem.is_skip() { None } else { scope.directory() };
-        self.has_reported_directory |= outcome.directory.is_some();
-        (outcome.output, outcome.problem) = (scope.output(scope.outer(), false), Some(problem));
-        outcome.comments.splice(0..0, scope.comments());
+        claim_panic(&mut problem, &scope, true);
+        outcome.attempt.directory = if problem.is_skip() { None } else { scope.directory() };
+        self.has_reported_directory |= outcome.attempt.directory.is_some();
+        (outcome.attempt.output, outcome.attempt.problem) = (scope.output(scope.outer(), false), Some(problem));
+        outcome.attempt.comments.splice(0..0, scope.comments());
         outcome.keep_files(&scope);
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
@@ -103,14 +103,14 @@ impl GroupScope {
         io_thread::handle().block_on(scope.finish_crashes());
         // Keep the evidence of a failure that is known already, before the stop changes it.
         let early = (ended != Ended::Failed && scope.incidents().has_failure()).then(|| {
-            let mut outcome = AttemptOutcome { peers: Peers::of(&scope), ..AttemptOutcome::default() };
+            let mut outcome = AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
             outcome.keep_files(&scope);
             outcome
         });
         // The tests themselves report the loss of the network switch.
         let Consequences { problem, warnings } = Consequences::of(self.worker.conclude(FINISHED).incidents, ended);
         warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
-        let outcome = || AttemptOutcome { peers: Peers::of(&scope), ..AttemptOutcome::default() };
+        let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
         problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
     }
 
@@ -122,7 +122,7 @@ impl GroupScope {
         let scope = self.scope().clone();
         let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
         match (failed, blocked) {
-            (Some(failed), blocked) => failed.blocked.extend(blocked),
+            (Some(failed), blocked) => failed.attempt.blocked.extend(blocked),
             (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
             (None, None) => {}
         }
@@ -141,7 +141,7 @@ impl GroupScope {
 
 /// A job that runs a hook.
 pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
-    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Problem::Returned) }))
+    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(returned) }))
 }
 
 /// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle, because a `Drop`

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 
 use crate::harness::declare::Test;
-use crate::harness::event::{Event, EventSink, Finished, Running, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Problem, SkippedBy, Verdict};
+use crate::harness::event::{Event, EventSink, Running, Summary, UnitKind};
+use crate::harness::outcome::{AttemptOutcome, Finished, Peers, Problem, SkippedBy, Subject, Verdict};
 use crate::harness::running;
 use crate::scope::Scope;
 
@@ -55,12 +55,12 @@ impl<'a> Results<'a> {
     /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
     /// run.
     pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> Verdict {
-        let verdict = failed.problem.as_ref().map_or(Verdict::Failed, Verdict::of);
+        let verdict = failed.attempt.verdict();
         let because = match &verdict {
             Verdict::Ignored(_) => verdict.clone(),
             _ => Verdict::Skipped(SkippedBy::Init(path.to_owned())),
         };
-        self.finished(Finished::new(path, None, verdict, vec![failed]));
+        self.finished(Finished::new(path, Subject::Hook, verdict, vec![failed]));
         because
     }
 
@@ -69,35 +69,33 @@ impl<'a> Results<'a> {
     ///
     /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure determines the verdict,
     /// and this attempt counts as skipped.
-    pub(super) fn report_init(&self, outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
-        match outcome.problem {
-            Some(Problem::Init { hook, problem }) if !problem.is_skip() => {
-                let (took, skipped) = (outcome.took, failed.then(|| Problem::Skipped(format!("`{hook}` failed"))));
-                self.hook_failed(&hook, AttemptOutcome { problem: Some(*problem), ..outcome });
-                AttemptOutcome { took, problem: skipped, ..AttemptOutcome::default() }
-            }
-            _ => outcome,
-        }
+    pub(super) fn report_init(&self, mut outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
+        let is_of_init = |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
+        let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init) else { return outcome };
+        let (took, skipped) = (outcome.attempt.took, failed.then(|| Problem::Skipped(format!("`{hook}` failed"))));
+        outcome.attempt.problem = Some(*problem);
+        self.hook_failed(&hook, outcome);
+        AttemptOutcome::new(skipped, took, Peers::default())
     }
 
     /// Reports that a test was skipped.
     pub(super) fn skip(&self, test: &'static Test, why: &Verdict) -> Verdict {
-        self.finished(Finished::new(&test.path(), Some(test), why.clone(), Vec::new()));
+        self.finished(Finished::new(&test.path(), Subject::Test(test), why.clone(), Vec::new()));
         why.clone()
     }
 
     /// Counts and reports a result.
     pub(super) fn finished(&self, mut finished: Finished) {
-        if !finished.verdict.fails() && !self.keeps_output {
+        let report = &mut finished.report;
+        if !report.verdict.fails() && !self.keeps_output {
             // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
-            finished.attempts.last_mut().into_iter().for_each(|last| last.output.clear());
+            report.attempts.last_mut().into_iter().for_each(|last| last.output.clear());
         }
         let (summary, with_result) = &mut *self.counted.lock();
-        summary.count(finished.kind(), &finished.verdict);
-        if finished.test.is_some() {
-            with_result.insert(finished.name.clone());
+        summary.count(UnitKind::of(report), &report.verdict);
+        if report.test().is_some() {
+            with_result.insert(report.name.clone());
         }
-        finished.done = with_result.len();
-        self.sink.send(Event::UnitFinished(Box::new(finished)));
+        self.sink.send(Event::UnitFinished { finished: Box::new(finished), done: with_result.len() });
     }
 }

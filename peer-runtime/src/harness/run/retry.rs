@@ -1,7 +1,7 @@
 //! Retries: decides whether a failed test runs again, and computes the verdict from all its attempts.
 
 use crate::harness::declare::Test;
-use crate::harness::outcome::{AttemptOutcome, Problem, Verdict, passes};
+use crate::harness::outcome::{Attempt, AttemptOutcome, Problem, Verdict};
 
 /// How many lines of output are kept from an attempt that is retried.
 const LINES: usize = 100;
@@ -25,22 +25,22 @@ pub(super) fn run(
     let mut attempts: Vec<AttemptOutcome> = Vec::new();
     for number in 1.. {
         let last = attempt(number);
-        if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.problem.as_ref()) {
-            attempts.push(AttemptOutcome {
-                problem: last.problem.clone(),
-                first_cause: last.first_cause.clone(),
-                labels: last.labels.clone(),
-                output: last.output[last.output.len().saturating_sub(LINES)..].to_vec(),
-                directory: last.directory.clone(),
-                blocked: last.blocked.clone(),
-                ..AttemptOutcome::default()
-            });
+        if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.attempt.problem.as_ref()) {
+            let Attempt { problem, evidence, labels, output, directory, blocked, .. } = &last.attempt;
+            attempts.push(AttemptOutcome::from(Attempt {
+                problem: problem.clone(),
+                evidence: evidence.clone(),
+                labels: labels.clone(),
+                output: output[output.len().saturating_sub(LINES)..].to_vec(),
+                directory: directory.clone(),
+                blocked: blocked.clone(),
+                ..Attempt::default()
+            }));
             retried(last);
             continue;
         }
-        let failed_before =
-            attempts.last().map(|attempt| attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of));
-        let verdict = match (Verdict::of_attempt(test, last.problem.as_ref()), failed_before) {
+        let failed_before = attempts.last().map(|outcome| outcome.attempt.verdict());
+        let verdict = match (Verdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()), failed_before) {
             (Verdict::Passed, Some(_)) => Verdict::Flaky { attempt: number },
             // If an earlier attempt failed, keep that failure even if the last attempt was skipped or its init hook
             // failed.
@@ -55,7 +55,7 @@ pub(super) fn run(
 /// Whether a failed attempt is worth retrying. A failed init hook is retried only if the machine caused the failure.
 fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
     match problem {
-        problem if passes(test, problem) => false,
+        problem if test.should_panic.accepts(problem) => false,
         Some(problem @ Problem::Init { .. }) => problem.is_infrastructure(),
         Some(problem) => Verdict::of(problem).fails(),
         None => true,
@@ -65,18 +65,17 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::harness::declare::BodyError;
 
     fn verdict(faults: [Option<Problem>; 2]) -> Verdict {
         let test = Test { retries: 1, ..Test::PASSES };
         let mut faults = faults.into_iter();
-        let attempt = |_| AttemptOutcome { problem: faults.next().flatten(), ..AttemptOutcome::default() };
+        let attempt = |_| Attempt { problem: faults.next().flatten(), ..Attempt::default() }.into();
         run(&test, || false, drop, attempt).verdict
     }
 
     #[test]
     fn a_skip_does_not_hide_a_failure() {
-        let failed = || Problem::Returned(BodyError::other("no quorum".to_owned()));
+        let failed = || Problem::error("no quorum");
         let init = |problem| Problem::Init { hook: "init_per_testcase".to_owned(), problem: Box::new(problem) };
         let skip = || Some(Problem::Skipped("not here".to_owned()));
         assert_eq!(verdict([Some(failed()), None]), Verdict::Flaky { attempt: 2 });

@@ -17,8 +17,8 @@ use super::results::Results;
 use super::retry::{self, Tried};
 use super::tally::Tally;
 use crate::harness::declare::{Fixtures, Hook, Test};
-use crate::harness::event::{Event, EventSink, Finished, Note, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Ended, Problem, SkippedBy, Verdict};
+use crate::harness::event::{Event, EventSink, Note, Summary, UnitKind};
+use crate::harness::outcome::{AttemptOutcome, Ended, Finished, Problem, SkippedBy, Subject, Verdict};
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};
@@ -54,7 +54,7 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
         // Ignored tests get a result even after an interrupt.
         for test in &tests {
             if scheduler.is_ignored(test) && !scheduler.results.has(test) {
-                scheduler.results.skip(test, &Verdict::ignored(test));
+                scheduler.results.skip(test, &ignored(test));
             }
         }
     }
@@ -184,13 +184,13 @@ impl Scheduler<'_> {
             match self.hook(init, &mut scope, &context) {
                 Ok(fixtures) => context.surroundings.fixtures = fixtures,
                 Err(failed) => {
-                    let is_skip = |failed: &AttemptOutcome| failed.problem.as_ref().is_some_and(Problem::is_skip);
+                    let is_skip = |failed: &AttemptOutcome| failed.attempt.is_skip();
                     let ended = if is_skip(&failed) { Ended::Skipped } else { Ended::Failed };
                     let incident = scope.conclude(ended, (self.sink, owner));
                     let crash = if ended == Ended::Skipped { scope.crash() } else { None };
                     let mut failed = crash.or(incident).unwrap_or(failed);
                     let was_skipped = is_skip(&failed);
-                    let was_interrupted = matches!(failed.problem, Some(Problem::Interrupted));
+                    let was_interrupted = matches!(failed.attempt.problem, Some(Problem::Interrupted));
                     // End the scope first, so that the hook's report can mention a thread that is still blocked.
                     scope.end(was_skipped, Some(&mut failed), (self.sink, owner));
                     let why = self.results.hook_failed(owner, *failed);
@@ -223,8 +223,7 @@ impl Scheduler<'_> {
         // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
         // the last failure of the list, and the blocked thread should not be attributed to the crash.
         failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
-        tally.failed +=
-            failures.iter().filter(|(_, failed)| !failed.problem.as_ref().is_some_and(Problem::is_skip)).count();
+        tally.failed += failures.iter().filter(|(_, failed)| !failed.attempt.is_skip()).count();
         tally.stop = scope.has_crashed().load(Ordering::Relaxed);
         let last = failures.last_mut().map(|(_, failed)| &mut **failed);
         scope.end(tally.failed == 0, last, (self.sink, owner));
@@ -279,7 +278,7 @@ impl Scheduler<'_> {
                 broken = broken.or_else(|| self.crash(branch, context, scope.as_deref_mut(), tally));
                 let failed = match (item, &broken, permit.filter(|_| !self.has_failed_fast())) {
                     (Item::Test(test), _, _) if self.is_ignored(test) => {
-                        tally.lock().count(&self.results.skip(test, &Verdict::ignored(test)));
+                        tally.lock().count(&self.results.skip(test, &ignored(test)));
                         None
                     }
                     (Item::Test(test), Some(why), _) => {
@@ -342,7 +341,7 @@ impl Scheduler<'_> {
     fn skip_all(&self, branch: &Branch, why: &Verdict) -> Tally {
         let mut tally = Tally::default();
         for test in branch.tests() {
-            let verdict = if self.is_ignored(test) { Verdict::ignored(test) } else { why.clone() };
+            let verdict = if self.is_ignored(test) { ignored(test) } else { why.clone() };
             tally.count(&self.results.skip(test, &verdict));
         }
         tally
@@ -374,9 +373,9 @@ impl Scheduler<'_> {
                 (rounds, _) => (round, rounds),
             };
             let retried = |outcome: AttemptOutcome| {
-                let verdict = outcome.problem.as_ref().map_or(Verdict::Failed, Verdict::of);
-                let finished = Finished::new(&name, Some(test), verdict, vec![outcome]);
-                self.sink.send(Event::Retried(Box::new(Finished { round, rounds, ..finished })));
+                let verdict = outcome.attempt.verdict();
+                let finished = Finished::new(&name, Subject::Test(test), verdict, vec![outcome]);
+                self.sink.send(Event::Retried(Box::new(finished.in_round(round, rounds))));
             };
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
@@ -384,12 +383,12 @@ impl Scheduler<'_> {
                     attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
                 })
             });
-            let init_failed = matches!(last.problem, Some(Problem::Init { .. }));
+            let init_failed = matches!(last.attempt.problem, Some(Problem::Init { .. }));
             attempts.push(self.results.report_init(last, verdict.fails()));
             let mut tally = Tally::default();
             tally.count(&verdict);
-            let finished = Finished::new(&name, Some(test), verdict.clone(), attempts);
-            self.results.finished(Finished { round, rounds, ..finished });
+            let finished = Finished::new(&name, Subject::Test(test), verdict.clone(), attempts);
+            self.results.finished(finished.in_round(round, rounds));
             if !total.fails() {
                 total = verdict;
             }
@@ -399,4 +398,9 @@ impl Scheduler<'_> {
         }
         total
     }
+}
+
+/// The verdict on a test with `#[ignore]`.
+fn ignored(test: &Test) -> Verdict {
+    Verdict::Ignored(test.ignore.unwrap_or_default().to_owned())
 }

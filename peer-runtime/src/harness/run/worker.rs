@@ -10,6 +10,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use peer_base::diag::location::Location;
 use peer_base::util::setting;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
@@ -20,8 +21,8 @@ use tokio::sync::Notify;
 use super::cancel::{Cancel, Subscription};
 use crate::api::observation::Poller;
 use crate::harness::awaits;
-use crate::harness::declare::{BodyError, Flavor, RuntimeSpec, Value, drive};
-use crate::harness::outcome::{PanicProblem, Peers, Problem};
+use crate::harness::declare::{Flavor, RuntimeSpec, Value, drive};
+use crate::harness::outcome::{ErrorProblem, PanicProblem, Peers, Place, Problem};
 use crate::scope::{self, Conclusion, Occasion, Scope, Show};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
@@ -226,7 +227,7 @@ impl Worker {
         // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its pending calls, which
         // would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
-            let place = if cfg!(stacks) && problem.is_timeout() { self.place() } else { None };
+            let place = if cfg!(stacks) && problem.is_timeout() { self.place().map(Place::of_reply) } else { None };
             let peers = Peers::after(&self.scope, Some(&problem));
             (Err(problem), Peers { place, ..peers })
         });
@@ -238,7 +239,7 @@ impl Worker {
             // A skip in a cleanup job is allowed, because it does not prevent any test from running.
             Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
                 self.scope.panics().take_skip();
-                Err(Problem::Returned(BodyError::other(format!("{FAIL_ON_SKIP} forbids this skip: {why}"))))
+                Err(Problem::error(format!("{FAIL_ON_SKIP} forbids this skip: {why}")))
             }
             result => result,
         }
@@ -408,7 +409,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                     })
                 }));
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
-                if let Err(Problem::Returned(BodyError::Error(_) | BodyError::Other(..))) = &result {
+                if let Err(Problem::Returned(ErrorProblem { location: None, .. })) = &result {
                     // Read the peers' pending output, and wait briefly for peers that are exiting. For an error from
                     // the test's own code, `failure::met` has already done this, but not for an error that the harness
                     // itself created.
@@ -462,9 +463,10 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
         // The payload has a user's type. Dropping it could panic again, so it is leaked.
         std::mem::forget(payload);
     }
-    let recorded = scope::scope().and_then(|scope| scope.panics().find(&message)).map(Box::new);
+    let number = scope::scope().and_then(|scope| scope.panics().find(&message));
     let (at, location) = panic::when_and_where(&message).unzip();
-    Problem::Panicked(PanicProblem { message, at, location, recorded })
+    let location = location.as_deref().and_then(Location::parse);
+    Problem::Panicked(PanicProblem { message, at, location, number, backtrace: None })
 }
 
 #[cfg(test)]

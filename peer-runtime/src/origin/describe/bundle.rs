@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use super::Snapshot;
+use crate::diag::timeline::{Activity, ActivityKind};
 use crate::origin::footprint::Footprint;
 use crate::origin::pending_calls::CallInFlight;
-use crate::origin::timeline::{Activity, ActivityKind};
+use crate::origin::timeline::Done;
 
 impl Snapshot {
     /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
@@ -13,7 +14,7 @@ impl Snapshot {
         let mut all = self.peer.history.all();
         // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
-        all.extend(self.calls.iter().map(|CallInFlight { name, time, .. }| Activity {
+        all.extend(self.calls.iter().map(|CallInFlight { name, time, .. }| Done {
             kind: ActivityKind::Call,
             name: name.shown(),
             since: self.at.checked_sub(*time).unwrap_or(self.at),
@@ -21,11 +22,17 @@ impl Snapshot {
         }));
         all.retain(|activity| activity.since + activity.took >= since);
         all.sort_by_key(|activity| activity.since);
-        all
+        let activity = |Done { kind, name, since: begun, took }| Activity {
+            kind,
+            name: name.to_string(),
+            at: begun.saturating_duration_since(since),
+            took,
+        };
+        all.into_iter().map(activity).collect()
     }
 
     /// Returns the information that a bundle needs to find the peer's files.
     pub(crate) fn footprint(&self) -> Footprint {
-        Footprint::of(&self.peer, self.state(), self.at)
+        Footprint::of(&self.peer, self.state())
     }
 }

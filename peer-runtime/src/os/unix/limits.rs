@@ -1,7 +1,9 @@
 //! Types that describe the resource usage of a process relative to its limits.
 
+use serde::Serialize;
+
 /// The used amount of a resource, and its limit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Usage {
     pub(crate) used: u64,
     pub(crate) limit: u64,
@@ -15,7 +17,7 @@ impl Usage {
 }
 
 /// A kind of limit on the memory of a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[cfg_attr(not(linux_backend), allow(dead_code, reason = "the portable back end reads no limits"))]
 pub(crate) enum MemoryLimit {
     /// `RLIMIT_AS`.
@@ -27,7 +29,7 @@ pub(crate) enum MemoryLimit {
 }
 
 /// A TCP socket that listens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Listener {
     pub(crate) port: u16,
     /// The number of connections that wait to be accepted.
@@ -36,7 +38,7 @@ pub(crate) struct Listener {
 
 /// The resource usage of a process and its descendants. For each resource, the value comes from the process that is
 /// closest to its limit.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Limits {
     /// The number of open descriptors, with `RLIMIT_NOFILE` as the limit.
     pub(crate) descriptors: Option<Usage>,

@@ -9,10 +9,11 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::panic::Record;
 
 use super::Scope;
-use crate::diag::fault_band::{BandSpan, FaultBand};
+use crate::diag::fault_band::FaultBand;
 use crate::diag::labels::Labels;
+use crate::diag::line::Line;
+use crate::diag::timeline::BandSpan;
 use crate::origin::Snapshot;
-use crate::scope::console::Line;
 use crate::scope::panics::Panics;
 use crate::util::bounded_log::BoundedLog;
 

@@ -1,5 +1,7 @@
 //! The types that say which names imply others, and which name an executable lacks.
 
+use serde::Serialize;
+
 use std::fmt;
 
 /// Whether `path` equals `pattern`, in which one `*` may stand for any text.
@@ -11,7 +13,7 @@ pub fn matches(pattern: &str, path: &str) -> bool {
 }
 
 /// A private name that an executable lacks, or whose fields have changed, although the executable has the library.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Unrecognised {
     pub loss: Loss,
     /// The path of the item. It begins with the name of the library's crate.
@@ -19,7 +21,7 @@ pub struct Unrecognised {
 }
 
 /// What a report lacks if a name is not recognised.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Loss {
     Tasks,
     /// What tasks wait for and what they hold, and therefore deadlocks.
@@ -44,14 +46,14 @@ impl fmt::Display for Unrecognised {
 }
 
 /// States that some types always contain a private type, directly or in nested fields.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub struct Containment {
     pub outer: Outer,
     pub inner: Unrecognised,
 }
 
 /// Selects the outer types of a [`Containment`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize)]
 pub enum Outer {
     /// The types whose path matches one of these patterns.
     Named(&'static [&'static str]),

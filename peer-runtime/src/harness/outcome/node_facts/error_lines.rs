@@ -1,5 +1,7 @@
 //! The distinct errors that nodes have logged.
 
+use serde::Serialize;
+
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
@@ -8,7 +10,7 @@ use peer_base::util::truncate;
 
 use crate::diag::foreign::crashes::printed_panic::printed_location;
 use crate::diag::foreign::log_lines;
-use crate::scope::{Line, LineKind};
+use crate::diag::line::{Line, LineKind};
 
 /// How many of the earliest distinct errors are kept. The latest error is kept in addition.
 const FIRST: usize = 2;
@@ -16,7 +18,7 @@ const FIRST: usize = 2;
 const LONGEST: usize = 200;
 
 /// Lines that report the same error, apart from times, ports and ids.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct ErrorLine {
     /// The message of the first line.
     pub(crate) text: String,
@@ -30,7 +32,7 @@ pub(crate) struct ErrorLine {
 }
 
 /// The earliest few distinct errors that the nodes logged, and the latest error.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct ErrorLines {
     /// The errors to show, in the order in which they were first logged.
     pub(crate) kept: Vec<ErrorLine>,

@@ -1,5 +1,7 @@
 //! Resource readings that indicate that a node is unhealthy.
 
+use serde::Serialize;
+
 use crate::os::limits::{Limits, MemoryLimit, Usage};
 
 /// A node is near a limit if it uses at least this percentage of the limit.
@@ -8,7 +10,7 @@ const NEAR: u64 = 90;
 const FULL: u64 = 99;
 
 /// The resource limits that a node is close to, and the number of connections that it has not accepted.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Pressure {
     pub(crate) descriptors: Option<Usage>,
     /// The memory limit that the node is closest to, and its usage in MiB.

@@ -7,17 +7,13 @@ use peer_base::util::truncate;
 
 use super::findings;
 use super::nodes::seconds;
-use crate::harness::declare::{Hook, ShouldPanic, Test};
-use crate::harness::outcome::{FirstCause, PanicProblem, Problem, passes};
+use crate::harness::outcome::{Declaration, FirstCause, PanicProblem, Problem, Report, ShouldPanic};
 
 /// The maximum number of message lines that a headline includes after the first line.
 const ANNOUNCED: usize = 4;
 
 /// The prefixes of the two lines in which `assert_eq!` shows the compared values.
 const SIDES: [&str; 2] = ["left: ", "right: "];
-
-/// In a barrier error, the participants that did not arrive are listed after this line.
-const MISSING: &str = "missing:";
 
 /// What went wrong in an attempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,12 +31,12 @@ pub(crate) struct Cause {
 
 impl Cause {
     /// The cause of the failure of a test.
-    pub(crate) fn of_test(test: &Test, problem: Option<&Problem>) -> Self {
-        let cause = Self { backtrace: problem.and_then(backtrace), ..of_body(test, problem) };
-        let name = test.path();
+    pub(crate) fn of_test(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Self {
+        let cause = Self { backtrace: problem.and_then(backtrace), ..of_body(report, test, problem) };
+        let name = &report.name;
         let unexpected = match (test.should_panic, problem) {
             (ShouldPanic::With(expected), Some(problem))
-                if problem.panic_message().is_some() && !passes(test, Some(problem)) =>
+                if problem.panic_message().is_some() && !test.should_panic.accepts(Some(problem)) =>
             {
                 format!("panic did not contain expected string {expected:?}\n")
             }
@@ -66,14 +62,17 @@ impl Cause {
     }
 
     /// The cause of the failure of a hook.
-    pub(crate) fn of_hook(name: &str, problem: &Problem) -> Self {
+    pub(crate) fn of_hook(report: &Report, name: &str, problem: &Problem) -> Self {
         match problem {
             Problem::Crashed(report) => Self::new(format!("`{name}` failed because a node went down"), report),
             Problem::UnnoticedCrash(_) => {
                 Self::new(format!("a node of `{name}` crashed and no test noticed"), &problem.to_string())
             }
             Problem::Warned { .. } => Self::new(format!("the group of `{name}` has warnings"), &problem.to_string()),
-            _ => Self { backtrace: backtrace(problem), ..Self::new(hook_subject(name, problem), &problem.to_string()) },
+            _ => Self {
+                backtrace: backtrace(problem),
+                ..Self::new(hook_subject(report, name, problem), &problem.to_string())
+            },
         }
     }
 
@@ -105,9 +104,11 @@ impl Cause {
         let Some(first) = lines.next() else { return headline };
         headline = format!("{headline}: {first}");
         let rest: Vec<&str> = lines.collect();
-        let more = match rest.iter().position(|line| *line == MISSING) {
-            Some(missing) => &rest[missing..],
-            None if first.ends_with(':') => &rest,
+        // A single word and a colon announce a list. Of several lists, the last one is the conclusion.
+        let announces = |line: &&str| line.strip_suffix(':').is_some_and(|word| word.chars().all(char::is_alphabetic));
+        let more = match rest.iter().rposition(announces) {
+            _ if first.ends_with(':') => &rest[..],
+            Some(list) => &rest[list..],
             None => &rest[..rest.iter().take_while(|line| SIDES.iter().any(|side| line.starts_with(side))).count()],
         };
         for line in more.iter().take(ANNOUNCED) {
@@ -132,8 +133,8 @@ impl fmt::Display for Cause {
 }
 
 /// Returns the cause of a test's failure, with a subject that does not include the test name yet.
-fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
-    let place = test.place;
+fn of_body(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Cause {
+    let place = &test.location;
     let bare = |text: String| Cause::new(text, "");
     match problem {
         None if test.should_panic != ShouldPanic::No => bare(format!("({place}) did not panic as expected")),
@@ -142,7 +143,7 @@ fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
         Some(problem @ Problem::Init { .. }) => Cause::new("could not run", &problem.to_string()),
         Some(Problem::End { hook, after_skip, problem }) => {
             let before = if *after_skip { "was skipped" } else { "passed" };
-            Cause::new(format!("{before}, then {}", hook_subject(hook, problem)), &problem.to_string())
+            Cause::new(format!("{before}, then {}", hook_subject(report, hook, problem)), &problem.to_string())
         }
         Some(problem @ Problem::Drop(_)) => Cause::new("failed", &problem.to_string()),
         Some(Problem::Interrupted) => bare("was interrupted".to_owned()),
@@ -155,10 +156,7 @@ fn of_body(test: &Test, problem: Option<&Problem>) -> Cause {
             None => Cause::new(format!("({place}) returned an error"), &text(problem)),
         },
         Some(Problem::Rank(failure)) => {
-            let short = match failure.panic() {
-                Some(panic) => format!("panicked at {}:\n{}", panic.location(), panic.message()),
-                None => failure.reason(),
-            };
+            let short = if failure.is_panic() { failure.located_reason() } else { failure.reason() };
             let subject = format!("({place}) failed in {}", failure.subject());
             Cause { short: Some(short), ..Cause::new(subject, &failure.to_string()) }
         }
@@ -193,17 +191,17 @@ fn text(problem: Option<&Problem>) -> String {
 }
 
 /// Names a hook that did not pass, with the location of its failure, or else the location of its definition.
-fn hook_subject(name: &str, problem: &Problem) -> String {
+fn hook_subject(report: &Report, name: &str, problem: &Problem) -> String {
     let verb = if problem.is_skip() { "skipped" } else { "failed" };
-    match (problem.location(), Hook::find(name)) {
+    match (problem.location(), report.hooks.iter().find(|(hook, _)| hook == name)) {
         (Some(location), _) => format!("`{name}` {verb} at {location}"),
-        (None, Some(hook)) => format!("`{name}` ({}) {verb}", hook.place),
+        (None, Some((_, place))) => format!("`{name}` ({place}) {verb}"),
         (None, None) => format!("`{name}` {verb}"),
     }
 }
 
 fn backtrace(problem: &Problem) -> Option<String> {
-    problem.recorded_panic()?.backtrace()
+    problem.backtrace().map(str::to_owned)
 }
 
 /// Truncates `text` if it is too long, and indents each line.

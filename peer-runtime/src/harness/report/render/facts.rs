@@ -68,10 +68,9 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::diag::line::{Line, LineKind};
     use crate::harness::outcome::node_facts::Readings;
     use crate::os::limits::{Limits, Listener};
-    use crate::scope::Line;
-    use crate::scope::LineKind;
 
     const UNTIL: Duration = Duration::from_secs(9);
 
@@ -81,7 +80,7 @@ mod tests {
 
     fn of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
         let nodes = nodes();
-        NodeFacts::of(&nodes.iter().map(|node| &*node.name).zip(limits).collect(), &nodes, &[], UNTIL)
+        NodeFacts::of(&nodes.iter().map(|node| node.name.to_string()).zip(limits).collect(), &nodes, &[], UNTIL)
     }
 
     fn of_output(output: &[(u64, &str, &str)]) -> NodeFacts {

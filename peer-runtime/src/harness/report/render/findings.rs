@@ -116,7 +116,7 @@ fn text(finding: &Finding, with_time: bool) -> String {
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
-        Finding::Test(place) => format!("the test was still waiting {place}"),
+        Finding::Test(place) => format!("the test was still waiting {}", place.path),
     }
 }
 
@@ -138,7 +138,7 @@ fn unanswered(Request { node, port, waited, .. }: &Request) -> String {
 }
 
 fn runs(Call { node, function, place, .. }: &Call) -> String {
-    format!("{node} still runs `{function}`, {place}")
+    format!("{node} still runs `{function}`, {}", place.path)
 }
 
 fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {

@@ -1,10 +1,8 @@
 //! Renders notes. `activity` renders the status of long-running tests and hooks.
 
-use peer_base::util::timeouts;
-
+use super::result::blocked;
 use crate::harness::declare::Hook;
 use crate::harness::event::{Note, UnitKind};
-use crate::harness::outcome::Blocked;
 
 #[cfg(feature = "harness")]
 mod activity;
@@ -24,13 +22,6 @@ pub(crate) fn note(name: &str, note: &Note) -> String {
     };
     let text = text.replace('\n', " ");
     if name.is_empty() { text } else { format!("`{name}`: {text}") }
-}
-
-/// Describes an abandoned thread.
-pub(crate) fn blocked(Blocked { hook, after }: &Blocked) -> String {
-    let thread = hook.as_ref().map_or_else(|| "its thread".to_owned(), |hook| format!("the thread of `{hook}`"));
-    let after = timeouts::display(*after);
-    format!("{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes")
 }
 
 /// Prefixes a line of live output with its node's label. The line keeps the node name, because concurrent tests use the

@@ -6,7 +6,6 @@ use std::fmt::Display;
 use anstyle::{AnsiColor, Style};
 use peer_base::util::sanitize;
 
-#[cfg(feature = "harness")]
 use crate::harness::outcome::Verdict;
 
 /// The colors that are assigned to nodes in rotation. No other text uses these colors.
@@ -59,11 +58,7 @@ impl Palette {
             Self::Colored => format!("{style}{text}{style:#}"),
         }
     }
-}
 
-// For the reports of `peer::main!()`.
-#[cfg(feature = "harness")]
-impl Palette {
     pub(crate) fn bold(self, text: impl Display) -> String {
         self.paint(Style::new().bold(), text)
     }

@@ -1,34 +1,25 @@
 //! Renders the result of a test or a hook once, for use by all report formats.
 
-#[cfg(feature = "harness")]
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::sync::LazyLock;
 
 use peer_base::util::timeouts;
 
 use super::cause::Cause;
 use super::findings;
-use super::nodes::{Described, Details};
-use super::notes::blocked;
+use super::nodes::Details;
 use super::palette::Palette;
-use crate::diag::labels::Labels;
-use crate::harness::event::Finished;
-use crate::harness::outcome::{AttemptOutcome, FirstCause, Peers, SkippedBy, Verdict};
-use crate::harness::plan::before_in_sequence;
-use crate::harness::rerun::{self, Ignored};
-use crate::harness::runner;
-use crate::origin::Snapshot;
-use crate::scope::Line;
+use crate::harness::outcome::{Attempt, Blocked, Diagnosis, FirstCause, Problem, Report, SkippedBy, Unit, Verdict};
 
-/// A result of a test or a hook.
+/// Stands for the attempt of a test that did not run.
+static NOT_RUN: LazyLock<Attempt> = LazyLock::new(Attempt::default);
+
+/// The texts of a report.
 pub(crate) struct Rendered<'a> {
-    pub(crate) finished: &'a Finished,
-    /// The number of the last attempt, from 1.
-    pub(crate) attempt: usize,
-    /// The duration of the last attempt.
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
-    pub(crate) took: Duration,
+    pub(crate) report: &'a Report,
+    pub(crate) last: &'a Attempt,
+    /// The diagnosis of the last attempt.
+    pub(crate) diagnosis: Diagnosis,
     /// What went wrong and where. For a flaky test, the first failure.
     pub(crate) cause: Option<String>,
     /// The cause in one line.
@@ -37,73 +28,53 @@ pub(crate) struct Rendered<'a> {
     pub(crate) earlier: Vec<Earlier<'a>>,
     /// The details of the last attempt.
     pub(crate) details: Details<'a>,
-    /// The threads of the last attempt that were abandoned.
-    pub(crate) blocked: Vec<String>,
 }
 
 /// A failed attempt that was retried.
-#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows every field"))]
 pub(crate) struct Earlier<'a> {
-    pub(crate) verdict: Verdict,
+    pub(crate) attempt: &'a Attempt,
     pub(crate) cause: String,
     pub(crate) headline: String,
-    pub(crate) directory: Option<&'a Path>,
-    /// The path of the HTML page in the attempt's bundle.
-    pub(crate) bundle: Option<PathBuf>,
-    /// The last lines that the attempt's peers printed.
-    pub(crate) output: &'a [Line],
-    labels: &'a Labels,
 }
 
 impl Earlier<'_> {
     /// Renders the attempt's cause, directory, bundle and output.
     pub(crate) fn text(&self) -> String {
-        let directory = self.directory.map(|directory| format!("\n  its directory: {}", directory.display()));
-        let bundle = self.bundle.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
-        let output =
-            Details { output: self.output, labels: self.labels.clone(), ..Details::default() }.timeline(Palette::Plain);
+        let Attempt { directory, bundle, .. } = self.attempt;
+        let directory = directory.as_ref().map(|directory| format!("\n  its directory: {}", directory.display()));
+        let bundle = bundle.page.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
+        let output = Details::of(self.attempt).timeline(Palette::Plain);
         let output = output.trim().lines().map(|line| format!("\n  {line}"));
         self.cause.clone() + &directory.unwrap_or_default() + &bundle.unwrap_or_default() + &output.collect::<String>()
     }
 }
 
 impl<'a> Rendered<'a> {
-    pub(crate) fn of(finished: &'a Finished) -> Self {
-        let (last, before) =
-            finished.attempts.split_last().map_or((None, &[][..]), |(last, before)| (Some(last), before));
-        let earlier: Vec<Earlier<'a>> = before.iter().map(|attempt| earlier(finished, attempt)).collect();
-        let decisive = finished.decisive().filter(|attempt| finished.verdict.fails() || attempt.problem.is_some());
+    pub(crate) fn of(report: &'a Report) -> Self {
+        let (last, before) = report.attempts.split_last().unwrap_or((&NOT_RUN, &[]));
+        let earlier: Vec<Earlier<'a>> = before.iter().map(|attempt| earlier(report, attempt)).collect();
+        let decisive = report.decisive().filter(|attempt| report.verdict.fails() || attempt.problem.is_some());
         let cause =
-            decisive.filter(|_| !finished.verdict.is_ok()).map(|attempt| (cause(finished, attempt), &attempt.labels));
+            decisive.filter(|_| !report.verdict.is_ok()).map(|attempt| (cause(report, attempt), &attempt.labels));
         let text = match &cause {
-            Some((cause, labels)) => Some(labels.apply(&cause.to_string()) + &alone(finished)),
+            Some((cause, labels)) => Some(labels.apply(&cause.to_string()) + &alone(report)),
             None => earlier.first().map(Earlier::text),
         };
-        Self {
-            finished,
-            attempt: finished.attempts.len().max(1),
-            took: last.map(|attempt| attempt.took).unwrap_or_default(),
-            headline: cause.map_or_else(
-                || format!("{} {}", finished.name, word(&finished.verdict)),
-                |(cause, labels)| labels.apply(&cause.headline()),
-            ),
-            cause: text,
-            earlier,
-            details: last.map(|attempt| details(finished, attempt)).unwrap_or_default(),
-            blocked: last.map(|attempt| attempt.blocked.iter().map(blocked).collect()).unwrap_or_default(),
-        }
+        let headline = cause.map_or_else(
+            || format!("{} {}", report.name, word(&report.verdict)),
+            |(cause, labels)| labels.apply(&cause.headline()),
+        );
+        let diagnosis = last.diagnosis();
+        let details = details(report, last, &diagnosis);
+        Self { report, last, diagnosis, cause: text, headline, earlier, details }
     }
 
     /// Renders the cause, followed by the threads that are still blocked.
     pub(crate) fn cause_text(&self) -> String {
         let cause = self.cause.as_deref().unwrap_or_default();
-        self.blocked.iter().fold(format!("{cause}\n"), |text, blocked| text + "  " + blocked + "\n")
+        self.last.blocked.iter().fold(format!("{cause}\n"), |text, by| text + "  " + &blocked(by) + "\n")
     }
-}
 
-// For the reports of `peer::main!()`.
-#[cfg(feature = "harness")]
-impl<'a> Rendered<'a> {
     /// The attempts before the last one, indented by `indent` spaces.
     pub(crate) fn earlier_text(&self, indent: usize) -> String {
         let mut text = String::new();
@@ -117,103 +88,75 @@ impl<'a> Rendered<'a> {
 
     /// Renders the complete text report of a failure, starting with a heading that names the test or hook.
     pub(crate) fn failure(&self, palette: Palette) -> String {
-        let attempt = (self.attempt > 1).then(|| format!("attempt {}", self.attempt));
-        let which: Vec<String> = attempt.into_iter().chain(round(self.finished)).collect();
+        let attempt = (self.report.attempt > 1).then(|| format!("attempt {}", self.report.attempt));
+        let which: Vec<String> = attempt.into_iter().chain(round(self.report)).collect();
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
-        let mut text = format!("{}\n", palette.bold(format_args!("---- {}{which} ----", self.finished.name)));
+        let mut text = format!("{}\n", palette.bold(format_args!("---- {}{which} ----", self.report.name)));
         text.push_str(&self.cause_text());
         if !self.earlier.is_empty() {
             let _ = write!(text, "\nearlier attempts:\n{}", self.earlier_text(2));
         }
         text + &self.details.text(palette)
     }
-}
 
-fn cause(finished: &Finished, attempt: &AttemptOutcome) -> Cause {
-    let hangs = attempt.first_cause.as_ref().is_some_and(FirstCause::is_hang);
-    let problem = attempt.problem.clone().map(|problem| if hangs { problem.without_timeout_hint() } else { problem });
-    let cause = match (finished.test, &problem) {
-        (Some(test), problem) => Cause::of_test(test, problem.as_ref()),
-        (None, Some(problem)) if finished.is_plain => Cause::of_plain_test(&finished.name, problem),
-        (None, Some(problem)) => Cause::of_hook(&finished.name, problem),
-        (None, None) => Cause::default(),
-    };
-    cause.after(attempt.first_cause.clone())
-}
-
-fn earlier<'a>(finished: &Finished, attempt: &'a AttemptOutcome) -> Earlier<'a> {
-    let cause = cause(finished, attempt);
-    let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
-    Earlier {
-        verdict: attempt.problem.as_ref().map_or(Verdict::Failed, Verdict::of),
-        headline: attempt.labels.apply(&cause.headline()),
-        cause: attempt.labels.apply(&cause.to_string()) + &blocked.collect::<String>(),
-        directory: attempt.directory.as_deref(),
-        bundle: None,
-        output: &attempt.output,
-        labels: &attempt.labels,
+    /// The text that nextest should show as the reason for the failure, unless the test's own panic message says it all.
+    pub(crate) fn reason_for_nextest(&self) -> Option<String> {
+        let attempt = self.report.decisive()?;
+        match attempt.problem.as_ref().map(Problem::innermost) {
+            // Nextest shows the last panic message as the failure reason. It includes an `Error:` line only if that
+            // line directly precedes the panic message. So repeat the panic's first line after the headline.
+            Some(Problem::Panicked(panic)) => attempt.diagnosis().cause.map(|_| {
+                let location = panic.location.as_ref().map(ToString::to_string).unwrap_or_default();
+                format!("{}\nthread '{}' panicked at {location}", self.headline, self.report.name)
+            }),
+            _ => Some(self.headline.clone()),
+        }
     }
+}
+
+fn cause(report: &Report, attempt: &Attempt) -> Cause {
+    let first = attempt.diagnosis().cause;
+    let hangs = first.as_ref().is_some_and(FirstCause::is_hang);
+    let problem = attempt.problem.clone().map(|problem| if hangs { problem.without_timeout_hint() } else { problem });
+    let cause = match (&report.unit, &problem) {
+        (Unit::Test(test), problem) => Cause::of_test(report, test, problem.as_ref()),
+        (Unit::PlainTest, Some(problem)) => Cause::of_plain_test(&report.name, problem),
+        (Unit::Hook, Some(problem)) => Cause::of_hook(report, &report.name, problem),
+        (_, None) => Cause::default(),
+    };
+    cause.after(first)
+}
+
+fn earlier<'a>(report: &Report, attempt: &'a Attempt) -> Earlier<'a> {
+    let cause = cause(report, attempt);
+    let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
+    let headline = attempt.labels.apply(&cause.headline());
+    Earlier { attempt, headline, cause: attempt.labels.apply(&cause.to_string()) + &blocked.collect::<String>() }
 }
 
 /// Collects the details of the last attempt. Any failures besides the main cause are added as comments.
-fn details<'a>(finished: &Finished, last: &'a AttemptOutcome) -> Details<'a> {
-    let later = last.later.iter().map(|(hook, problem)| Cause::of_hook(hook, problem).to_string());
+fn details<'a>(report: &'a Report, last: &'a Attempt, diagnosis: &Diagnosis) -> Details<'a> {
+    let later = last.later.iter().map(|(hook, problem)| Cause::of_hook(report, hook, problem).to_string());
     let lost_skip = last.lost_skip.iter().map(|why| {
         format!("`peer::skip(\"{why}\")` had no effect in a spawned task or thread: call it in the test itself")
     });
-    let skipped = match &last.problem {
-        Some(problem) if problem.is_skip() && finished.verdict.fails() => {
-            Some(format!("attempt {} was skipped: {problem}", finished.attempts.len()))
-        }
-        _ => None,
-    };
-    let comments = last.comments.iter().cloned().chain(last.asides.iter().map(findings::aside));
-    let comments = comments.chain(later).chain(lost_skip).chain(skipped);
-    let comments = comments.map(|comment| last.labels.apply(&comment)).collect();
-    let mut nodes = Described::of(&last.peers);
-    nodes.barriers.iter_mut().for_each(|barrier| *barrier = last.labels.apply(barrier));
-    let fails = finished.verdict.fails();
+    let fails = report.verdict.fails();
+    let skipped = last.problem.iter().filter(|problem| problem.is_skip() && fails);
+    let skipped = skipped.map(|problem| format!("attempt {} was skipped: {problem}", report.attempts.len()));
+    let comments = last.comments.iter().cloned().chain(diagnosis.asides.iter().map(findings::aside));
+    let comments = comments.chain(later).chain(lost_skip).chain(skipped).map(|comment| last.labels.apply(&comment));
     Details {
-        directory: last.directory.as_deref(),
-        bundle: None,
-        comments,
-        bands: &last.peers.bands,
-        nodes,
-        output: &last.output,
-        repeats: false,
-        labels: last.labels.clone(),
-        failed_at: fails.then(|| failed_at(last)).flatten(),
-        rerun: fails.then(|| rerun(finished, last)).flatten(),
+        comments: comments.chain(last.bundle.comments.iter().cloned()).collect(),
+        failed_at: last.failed_at.filter(|_| fails),
+        rerun: report.rerun.as_deref(),
+        ..Details::of(last)
     }
-}
-
-/// When an attempt failed, measured from its start. `None` if the failure was detected only after the attempt had
-/// ended.
-fn failed_at(attempt: &AttemptOutcome) -> Option<Duration> {
-    // Use the earliest of the recorded failure time and the times of the peer snapshots. After a timeout, the recorded
-    // failure time is too late, because it is taken after the stacks have been captured. The snapshots are taken before
-    // the stacks.
-    let Peers { since, own, of_groups, shared, .. } = &attempt.peers;
-    let at = own.iter().chain(of_groups).chain(shared).map(Snapshot::at).fold(attempt.failed_at?, Instant::min);
-    Some(at.saturating_duration_since((*since)?))
-}
-
-/// The command that reruns a test. Returns `None` for a hook, and for a test that depends on earlier tests in its
-/// sequence.
-fn rerun(finished: &Finished, last: &AttemptOutcome) -> Option<String> {
-    let ignored = match finished.test {
-        Some(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => Ignored::of(test),
-        None if finished.is_plain => Ignored::of_plain_test(),
-        _ => return None,
-    };
-    rerun::with_variables(&finished.name, ignored, last.seed)
 }
 
 /// If a test in a sequence ran without the tests before it, returns a sentence that says so, because that may be why
 /// the test failed. Otherwise returns an empty string.
-fn alone(finished: &Finished) -> String {
-    let test = finished.test.filter(|_| runner::is_process_per_test());
-    let which = match test.map_or(0, before_in_sequence) {
+fn alone(report: &Report) -> String {
+    let which = match report.test().map_or(0, |test| test.left_out) {
         0 => return String::new(),
         1 => "the earlier test".to_owned(),
         before => format!("the {before} earlier tests"),
@@ -223,9 +166,16 @@ fn alone(finished: &Finished) -> String {
     )
 }
 
+/// Describes an abandoned thread.
+pub(crate) fn blocked(Blocked { hook, after }: &Blocked) -> String {
+    let thread = hook.as_ref().map_or_else(|| "its thread".to_owned(), |hook| format!("the thread of `{hook}`"));
+    let after = timeouts::display(*after);
+    format!("{thread} was still blocked after {after} and was abandoned: it can no longer start or call nodes")
+}
+
 /// The number of the round, if the test is repeated.
-pub(crate) fn round(finished: &Finished) -> Option<String> {
-    (finished.rounds > 1).then(|| format!("round {} of {}", finished.round, finished.rounds))
+pub(crate) fn round(report: &Report) -> Option<String> {
+    (report.rounds > 1).then(|| format!("round {} of {}", report.round, report.rounds))
 }
 
 /// The verdict as it appears in a test's result line, in libtest's wording.

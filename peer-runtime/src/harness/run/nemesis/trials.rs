@@ -5,8 +5,8 @@ use std::mem::{Discriminant, discriminant};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use peer_base::diag::location::Location;
 use peer_base::diag::span::SpanKind;
-use peer_node::diag::error::Error;
 
 use super::histories;
 use crate::harness::declare::Test;
@@ -24,8 +24,8 @@ const SHRUNK_FILE: &str = "shrunk.txt";
 
 /// Adds the histories and the fault schedule of `scope` to the outcome of a failed hook or plain test.
 pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
-    if !outcome.problem.as_ref().is_some_and(Problem::is_skip) {
-        add_trial(outcome, &Trial::of(scope), !matches!(outcome.problem, Some(Problem::Interrupted)));
+    if !outcome.attempt.is_skip() {
+        add_trial(outcome, &Trial::of(scope), !matches!(outcome.attempt.problem, Some(Problem::Interrupted)));
     }
 }
 
@@ -37,14 +37,14 @@ fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial, may_check: bool) {
         trial.seed.get().filter(|seed| trial.played.get().is_none_or(|played| played.seed != Some(**seed)))
     {
         outcome.seed = Some(*seed);
-        outcome.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
+        outcome.attempt.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
     }
     let Some(Played { schedule, seed }) = trial.played.get() else { return };
     outcome.seed = seed.or(outcome.seed);
     let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
     let injected = trial.injected.lock().len();
-    outcome.comments.push(format!("the nemesis injected {injected} of {}{seed}", faults(schedule)));
-    outcome.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
+    outcome.attempt.comments.push(format!("the nemesis injected {injected} of {}{seed}", faults(schedule)));
+    outcome.contents.attachments.push((SCHEDULE_FILE.to_owned(), schedule.to_string().as_bytes().into()));
 }
 
 /// Runs one attempt of `test`. If the attempt fails, adds the fault schedule to the outcome. Also shrinks the schedule
@@ -82,18 +82,19 @@ pub(crate) fn attempt(
             humantime::format_duration(limit)
         ));
         let shrunk = shrink::shrink(schedule, suspects(&outcome, &trial), limit, &mut rerun);
-        outcome.comments.push(summary(&shrunk));
-        outcome.attachments.push((SHRUNK_FILE.to_owned(), shrunk.schedule.to_string().as_bytes().into()));
+        outcome.attempt.comments.push(summary(&shrunk));
+        outcome.contents.attachments.push((SHRUNK_FILE.to_owned(), shrunk.schedule.to_string().as_bytes().into()));
         replay = Replay { file: SHRUNK_FILE, can_shrink: !shrunk.is_complete, ..replay };
     }
     // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.
-    AttemptOutcome { replay: outcome.replay.or(Some(replay)), ..outcome }
+    outcome.attempt.bundle.replay.get_or_insert(replay);
+    outcome
 }
 
 /// How many faults began before the reply that the history checker found to be wrong. If there is no such reply, all
 /// injected faults count.
 fn suspects(outcome: &AttemptOutcome, trial: &Trial) -> usize {
-    let wrong = outcome.violation.rows.iter().find(|row| row.kind == SpanKind::Wrong);
+    let wrong = outcome.attempt.bundle.violation.rows.iter().find(|row| row.kind == SpanKind::Wrong);
     trial.injected.lock().partition_point(|at| *at < wrong.map_or(Duration::MAX, |wrong| wrong.end))
 }
 
@@ -115,7 +116,7 @@ fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
 #[derive(PartialEq)]
 struct Symptom {
     verdict: Verdict,
-    location: Option<String>,
+    location: Option<Location>,
     /// Whether the failure is a timeout. A crashed node and a cluster that does not recover both fail the test at the
     /// same `location`, the call of `Nemesis::run`. This field distinguishes the two failures.
     is_timeout: bool,
@@ -125,11 +126,11 @@ struct Symptom {
 impl Symptom {
     /// Returns the symptom of a failed attempt, or `None` if the attempt did not fail.
     fn of(test: &Test, outcome: &AttemptOutcome, trial: &Trial) -> Option<Self> {
-        let problem = outcome.problem.as_ref();
+        let problem = outcome.attempt.problem.as_ref();
         Some(Self {
-            verdict: Some(Verdict::of_attempt(test, problem)).filter(Verdict::fails)?,
-            location: problem.and_then(Problem::location),
-            is_timeout: matches!(problem, Some(Problem::Returned(error)) if error.error().is_some_and(Error::is_timeout)),
+            verdict: Some(Verdict::of_attempt(test.should_panic, problem)).filter(Verdict::fails)?,
+            location: problem.and_then(Problem::location).cloned(),
+            is_timeout: matches!(problem, Some(Problem::Returned(error)) if error.own.as_ref().is_some_and(|own| own.is_timeout)),
             checks: trial.histories.lock().iter().filter_map(|it| Some(discriminant(&it.checked()?.verdict))).collect(),
         })
     }
@@ -164,7 +165,7 @@ impl<R: Fn(&dyn Fn(&Scope)) -> AttemptOutcome> Subject for Rerun<'_, R> {
         });
         let outcome = (self.run)(&|scope| trial.watch(scope));
         // Remove the rerun's directory, because only the original failure is reported.
-        if let Some(directory) = outcome.directory.as_ref().filter(|directory| directory.exists())
+        if let Some(directory) = outcome.attempt.directory.as_ref().filter(|directory| directory.exists())
             && let Err(error) = std::fs::remove_dir_all(directory)
         {
             self.progress(&format!("cannot remove `{}`: {error}", directory.display()));

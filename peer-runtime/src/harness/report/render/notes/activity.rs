@@ -3,8 +3,9 @@
 use std::fmt::Write;
 use std::sync::Arc;
 
+use crate::diag::description::Description;
 use crate::harness::event::Running;
-use crate::origin::{Description, Snapshot};
+use crate::origin::Snapshot;
 use crate::scope::Scope;
 
 /// What a running test or hook is waiting for.
