@@ -2,14 +2,8 @@
 
 pub(crate) mod boot;
 pub(crate) mod caveat;
-pub(crate) mod description;
 pub(crate) mod explanation;
 #[cfg(feature = "test")]
 pub(crate) mod fault_band;
 pub(crate) mod foreign;
-#[cfg(feature = "test")]
-pub(crate) mod labels;
-pub(crate) mod leak;
-pub(crate) mod line;
 pub(crate) mod state;
-pub(crate) mod timeline;

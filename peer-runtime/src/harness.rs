@@ -32,7 +32,7 @@ pub use cli::main;
 pub(crate) use declare::is_test_executable;
 pub use declare::*;
 pub(crate) use everywhere::FUNCTIONS;
-pub use outcome::verdict::ShouldPanic;
+pub use peer_report::verdict::ShouldPanic;
 pub(crate) use plain_test::scope as plain_test_scope;
 pub use skip::{comment, ct_peer_or_skip, skip};
 pub use stock::run_test;

@@ -2,6 +2,7 @@
 
 pub mod backtrace;
 pub mod crash_report;
+pub mod hang;
 pub mod libraries;
 pub mod location;
 pub mod node_id;
@@ -10,4 +11,5 @@ pub mod place;
 pub mod reason;
 pub mod span;
 pub mod stack_frame;
+pub mod stacks;
 pub mod trace;

@@ -18,21 +18,20 @@
 
 mod crash_watch;
 mod elf;
-pub mod hang;
 #[cfg(not(stacks))]
 mod none;
 #[cfg(stacks)]
 mod os;
 #[cfg(stacks)]
 mod traced;
-mod view;
 
 pub use crash_watch::{Condition, CrashWatch, Look, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
 pub use none::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
+use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
 pub use traced::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
-pub use view::{Connection, Functions, NodeStacks, Stack};
+pub use view::{Connection, Functions};

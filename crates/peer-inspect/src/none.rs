@@ -3,12 +3,12 @@
 use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::hang::Hang;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::trace::Trace;
 use peer_base::os::crash_notice::CrashNotice;
 use peer_base::os::stack_copy::ProcessCopy;
 
-use super::hang::Hang;
 use super::view::{Functions, NodeStacks};
 
 /// A stand-in for the stacks of several nodes. It is always empty.

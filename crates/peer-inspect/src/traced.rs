@@ -41,23 +41,23 @@ use std::time::{Duration, Instant};
 pub use blocked::BlockedStack;
 pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
-use progress::Baseline;
-pub use sample::Sample;
-use sampled::{Node, Sampled};
-pub use unanswered::Watch;
-
-use super::hang::Hang;
-use super::view::{Functions, NodeStacks};
-use crate::os;
-use crate::os::crash_notice::CrashNotice;
-use crate::os::stack_copy::{ProcessCopy, ThreadSample};
 use peer_base::diag::crash_report::CrashReport;
+use peer_base::diag::hang::Hang;
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::trace::Trace;
 use peer_base::util::timeouts::{Deadline, STOPPED};
+use progress::Baseline;
+pub use sample::Sample;
+use sampled::{Node, Sampled};
+pub use unanswered::Watch;
+
+use super::view::{Functions, NodeStacks};
+use crate::os;
+use crate::os::crash_notice::CrashNotice;
+use crate::os::stack_copy::{ProcessCopy, ThreadSample};
 
 /// How long the origin may spend reading the tasks of all nodes after a test fails. This fits within the grace period
 /// that an interrupted test run gets.

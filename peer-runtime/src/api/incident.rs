@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::leak::Leak;
 
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
@@ -14,7 +15,6 @@ use crate::api::verdict::{self, Concern, Context, Facts, Printed, Verdict};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::Caveat;
 use crate::diag::foreign::crashes::{Kind, Report};
-use crate::diag::leak::Leak;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Incident {

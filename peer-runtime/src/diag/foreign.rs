@@ -3,11 +3,5 @@
 //! `client_errors` must also handle the wording of this crate's own errors, because a test's failure message may quote
 //! them.
 
-pub(crate) mod client_errors;
 pub(crate) mod crashes;
-mod fields;
 pub(crate) mod last_words;
-#[cfg(feature = "test")]
-pub(crate) mod log_lines;
-#[cfg(feature = "test")]
-pub(crate) mod places;

@@ -1,9 +1,9 @@
 //! Fuzzes the parsers of other programs' output: log lines, and the final output of a process.
 
 use peer_base::diag::reason::Reason;
+use peer_report::foreign::log_lines::{error_message, is_error, pattern};
 
 use crate::diag::foreign::last_words::LastWords;
-use crate::diag::foreign::log_lines::{error_message, is_error, pattern};
 
 /// Checks that only error lines yield a message, that the message is never empty, and that appending a number does not
 /// change its pattern.

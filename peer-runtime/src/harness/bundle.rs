@@ -7,7 +7,6 @@ pub(crate) mod cores;
 mod files;
 pub(crate) mod github;
 pub(crate) mod index;
-pub(crate) mod page;
 mod run;
 pub(crate) mod sources;
 mod write;

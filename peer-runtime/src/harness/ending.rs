@@ -8,9 +8,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use peer_base::diag::libraries::libtest;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, name, threads};
+use peer_report::problem::Problem;
 
 use super::event::Note;
-use super::outcome::{Consequences, Ended, Problem};
+use super::outcome::{Consequences, Ended};
 use super::plain_test::ended;
 use super::report;
 use crate::api::options::Crashes;

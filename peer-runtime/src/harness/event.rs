@@ -5,7 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use super::outcome::{Blocked, Finished, Report, Verdict};
+use peer_report::report::{Blocked, Report};
+use peer_report::verdict::Verdict;
+
+use super::outcome::Finished;
 use crate::resources::slots::Wait;
 use crate::scope::{Scope, Show};
 

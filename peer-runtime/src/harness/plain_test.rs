@@ -17,18 +17,18 @@ use std::sync::Once;
 use std::time::SystemTime;
 
 use peer_base::diag::libraries::libtest;
+use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, Record};
+use peer_report::problem::{PanicProblem, Problem};
 
 use self::role::Role;
 use self::running::PlainTest;
 use super::declare::BodyError;
 use super::event::Note;
-use super::outcome::{self, PanicProblem, Problem};
-use super::{ending, report};
+use super::{ending, outcome, report};
 use crate::process::client;
 use crate::scope::{self, Scope};
-use peer_base::diag::location::Location;
 
 thread_local! {
     static TEST: RefCell<Option<PlainTest>> = const { RefCell::new(None) };

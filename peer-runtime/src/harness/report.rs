@@ -5,8 +5,6 @@
 
 #[cfg(feature = "harness")]
 mod bundle;
-#[cfg(feature = "harness")]
-mod bundle_texts;
 mod exit_guard;
 #[cfg(feature = "harness")]
 mod human;
@@ -22,17 +20,13 @@ mod live;
 mod message;
 #[cfg(feature = "harness")]
 mod nextest;
-#[cfg(feature = "harness")]
-mod object;
+mod notes;
 mod plain;
 mod plain_test;
 #[cfg(feature = "harness")]
 mod progress;
-mod render;
 #[cfg(feature = "harness")]
 mod reporter;
-#[cfg(feature = "harness")]
-mod result_json;
 #[cfg(feature = "harness")]
 mod running;
 #[cfg(feature = "harness")]

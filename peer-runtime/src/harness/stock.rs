@@ -7,16 +7,16 @@ use std::thread;
 use std::time::Duration;
 
 use peer_base::util::name;
+use peer_report::report::Report;
+use peer_report::verdict::{ShouldPanic, Verdict};
 
 use super::declare::{self, Repeat, TESTS, Test};
 use super::event::{Event, events};
-use super::outcome::{Report, ShouldPanic, Verdict};
 use super::plan::{self, Branch};
 use super::report::{self, Libtest};
 use super::run::{self, Cancel, Options};
-use super::runner;
 use super::settings::Settings;
-use super::{ending, plain_test};
+use super::{ending, plain_test, runner};
 use crate::process::launch;
 use crate::resources::slots;
 

@@ -7,9 +7,9 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::truncate;
 use peer_node::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
 use peer_node::protocol::wire::message::{self, ToPeer};
+use peer_report::facts::timeline::ActivityKind;
 
 use super::incarnation::Incarnation;
-use crate::diag::timeline::ActivityKind;
 
 /// The bytes of a frame that are reserved for a barrier message apart from its error text and console output. The frame
 /// limit is always at least 4,096 bytes, so there is room left for the text.
@@ -55,8 +55,9 @@ fn fitting(mut verdict: Verdict, limit: usize) -> Verdict {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use peer_node::diag::error::Break;
+
+    use super::*;
 
     /// A frame that exceeds the limit would make the node exit.
     #[test]

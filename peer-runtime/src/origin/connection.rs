@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::buffers;
-use peer_base::util::io_thread;
+use peer_base::util::{buffers, io_thread};
 use peer_node::api::mailbox::Message;
 use peer_node::protocol::link::reader::{Read, Reader};
 use peer_node::protocol::wire::frame::{Item, Stream};
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
+use peer_report::facts::timeline::ActivityKind;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -21,7 +21,6 @@ use super::journal::Source;
 use super::pending_calls::CallAnswer;
 use super::{barrier, condition};
 use crate::api::owner::PeerEvent;
-use crate::diag::timeline::ActivityKind;
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::protocol::link::handshake::{self, Hello};
 use crate::protocol::link::tcp::{Caller, Listener};

@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
 use peer_base::util::name::Reservation;
-use peer_base::util::setting;
 use peer_base::util::timeouts::{Deadline, EXIT_AFTER_SERVER_LINK, KILLED, LOOK_AT_CRASH, UNLIMITED, display};
+use peer_base::util::{io_thread, setting};
 use peer_node::protocol::wire::message::{BootSpec, Connect};
+use peer_report::facts::timeline::ActivityKind;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 
@@ -31,7 +31,6 @@ use super::{condition, down, erlang, leaks, post_mortem, stopping};
 use crate::api::ending::{self, Cause, Ending};
 use crate::api::options::{Exec, Shutdown, Signal};
 use crate::diag::state::PeerState;
-use crate::diag::timeline::ActivityKind;
 use crate::process::client::Spawned;
 use crate::protocol::link::tcp::Listener;
 

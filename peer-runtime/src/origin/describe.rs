@@ -4,14 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::util::sanitize;
-use peer_base::util::timeouts;
+use peer_base::util::{sanitize, timeouts};
+use peer_report::facts::description::Description;
 
 use super::address;
 use super::incarnation::Incarnation;
 use super::pending_calls::CallInFlight;
 use crate::api::options::StartOptions;
-use crate::diag::description::Description;
 use crate::diag::explanation::explained;
 use crate::diag::state::PeerState;
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::display;
+use peer_report::facts::timeline::ActivityKind;
 
 use super::describe::describe;
 use super::incarnation::Incarnation;
@@ -17,7 +18,6 @@ use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Bond, Traits};
 use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
-use crate::diag::timeline::ActivityKind;
 
 /// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that started the peer learns
 /// of the end as a failed start.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use peer_base::util::sanitize;
 use peer_base::util::timeouts::{Deadline, GONE};
 use peer_keeper::wire::LeakedProcess;
+use peer_report::facts::leak::Leak;
 
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::incident::Incident;
-use crate::diag::leak::Leak;
 
 /// Helper processes that an Erlang node starts for itself. They detect the node's exit on their own, so they are not
 /// leaks.

@@ -8,13 +8,13 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry;
 use peer_node::protocol::wire::frame;
 use peer_node::protocol::wire::message::{self, Function, ToPeer};
+use peer_report::facts::timeline::ActivityKind;
 use serde::Serialize;
 
 use super::erlang_peer::ErlangPeer;
 use super::incarnation::Incarnation;
 use super::kind::{Dialect, PeerKind};
 use crate::api::options::Input;
-use crate::diag::timeline::ActivityKind;
 
 /// A function that appends the encoded arguments of a call to a buffer.
 type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;

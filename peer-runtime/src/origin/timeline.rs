@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::timeline::ActivityKind;
 
 use super::pending_calls::QUESTION;
-use crate::diag::timeline::ActivityKind;
 
 /// Maximum number of activities kept for each peer. The oldest activities are dropped first.
 const KEPT: usize = 2_000;

@@ -1,8 +1,6 @@
 //! The code that the Linux back end and the portable back end share.
 
 mod addresses;
-#[cfg(feature = "test")]
-pub(crate) mod limits;
 mod search;
 #[cfg(feature = "harness")]
 mod terminate;

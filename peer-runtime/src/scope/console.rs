@@ -8,8 +8,8 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
+use peer_report::facts::line::{Line, LineKind};
 
-use crate::diag::line::{Line, LineKind};
 use crate::util::bounded_log::BoundedLog;
 use crate::util::lines;
 

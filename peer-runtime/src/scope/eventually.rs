@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, display};
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::foreign::client_errors;
 
 use super::current;
 use super::lane::Attempts;
 use crate::api::answer::{Answer, answer};
 use crate::api::look::Look;
 use crate::diag::caveat::Doubt;
-use crate::diag::foreign::client_errors;
 
 /// The pause after the first attempt, and the longest pause between two attempts.
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);

@@ -9,8 +9,8 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
+use peer_report::facts::timeline::TestActivity;
 
-use crate::diag::timeline::TestActivity;
 use crate::util::bounded_log::BoundedLog;
 
 /// The memory limit for recorded lines, in bytes. The oldest lines are dropped first.

@@ -9,8 +9,8 @@ use peer_base::util::truncate;
 #[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
 use peer_node::diag::panic::{Frames, RemotePanic};
+use peer_report::facts::line::{Line, LineKind};
 
-use crate::diag::line::{Line, LineKind};
 use crate::util::bounded_log::BoundedLog;
 
 /// The maximum number of panics kept. Code that catches its panics can produce any number of them.

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::line::Line;
 
 use super::handle::Scope;
 use super::peers::Process;
 use super::program::is_ended_by_harness;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Concern, Verdict};
-use crate::diag::line::Line;
 use crate::origin::{Incarnation, Snapshot};
 
 /// The scopes that have survivors, oldest first.

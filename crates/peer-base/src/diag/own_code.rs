@@ -7,7 +7,7 @@
 ///
 /// In a server that was built with an earlier release, all modules are in `peer_runtime`. Their paths within the crate
 /// are the same.
-const CRATES: [(&str, &[&str]); 10] = [
+const CRATES: &[(&str, &[&str])] = &[
     ("peer_base", &["diag", "os", "util"]),
     ("peer_disk", &[]),
     ("peer_etf", &[]),
@@ -15,6 +15,7 @@ const CRATES: [(&str, &[&str]); 10] = [
     ("peer_inspect", &[]),
     ("peer_keeper", &[]),
     ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
+    ("peer_report", &[]),
     ("peer_runtime", &[]),
     ("peer_seccomp", &[]),
     ("peer_switch", &[]),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-pub(super) use crate::hang::WaitKind;
-use crate::hang::{Activity, Link, Party};
+pub(super) use peer_base::diag::hang::WaitKind;
+use peer_base::diag::hang::{Activity, Link, Party};
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;

@@ -2,9 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party};
+
 use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
-use crate::hang::{Activity, Chain, Cycle, End, Link, Party};
 
 /// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
 /// possible holders.

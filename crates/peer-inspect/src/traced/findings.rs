@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use peer_base::diag::hang::{Activity, Chain, Hang, Request};
+
 use super::actor::{Actor, Progress, WaitKind};
 use super::chains::{Chains, Followed};
 use super::graph::{Graph, Id, NodeState};
 use super::requests::Clients;
-use crate::hang::{Activity, Chain, Hang, Request};
 use crate::view::Functions;
 
 #[cfg(test)]

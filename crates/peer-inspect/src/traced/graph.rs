@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use peer_base::diag::hang::{Link, WayOut};
 use peer_base::diag::node_id::NodeId;
 
 use super::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
 use super::sockets::{Endpoint, Socket, Sockets};
-use crate::hang::{Link, WayOut};
 
 /// A snapshot of a node's actors and sockets.
 #[derive(Clone, Copy)]

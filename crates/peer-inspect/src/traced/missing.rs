@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use peer_base::diag::hang::Missing;
+
 use super::actor::{Actor, Resource, Spawned};
 use super::graph::NodeState;
-use crate::hang::Missing;
 
 /// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all other nodes have the
 /// same count of it, and this node has fewer. At least three nodes are needed to tell which node is unusual.
@@ -47,11 +48,12 @@ fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::node_id::NodeId;
+    use peer_base::diag::stack_frame::StackFrame;
+
     use super::super::actor::Holding;
     use super::super::sockets::Sockets;
     use super::*;
-    use peer_base::diag::node_id::NodeId;
-    use peer_base::diag::stack_frame::StackFrame;
 
     /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {

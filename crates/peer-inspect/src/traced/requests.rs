@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::hang::{Activity, Link};
+
 use super::chains::{Chains, Followed};
 use super::connections::{Seen, Tracked};
 use super::exchange::Status;
 use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
-use crate::hang::{Activity, Link};
 
 /// A request younger than this is not reported, because it may simply still be in progress.
 const YOUNGEST: Duration = Duration::from_millis(150);

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use peer_base::diag::hang::{Activity, Hang, Missing};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts;
 
@@ -19,7 +20,6 @@ use super::requests::{self, Clients, Framing};
 use super::sample::Sample;
 use super::thread::Thread;
 use super::{listing, missing, module, unanswered, unwind};
-use crate::hang::{Activity, Hang, Missing};
 use crate::view::{Connection, Functions, NodeStacks};
 
 pub(super) struct Node {

@@ -3,8 +3,6 @@
 //! `formats` has the table of the first lines of such reports, and `reader` follows a report over its lines.
 
 mod formats;
-mod logged_panic;
-pub(crate) mod printed_panic;
 mod reader;
 mod report;
 #[cfg(test)]
@@ -18,12 +16,6 @@ pub(crate) fn begins_report(line: &str) -> bool {
     let (mut reader, mut has_begun) = (Reader::default(), false);
     reader.read(format!("{line}\n").as_bytes(), &mut |found| has_begun |= found != Found::ErrorLine);
     has_begun
-}
-
-/// Whether `line`, which has no colour codes, names the source location of a Rust panic.
-#[cfg(feature = "test")]
-pub(crate) fn is_rust_panic(line: &str) -> bool {
-    logged_panic::logged(line).is_some()
 }
 
 /// Returns false if no line of `text` begins a report.

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use object::{NativeEndian, elf};
 use peer_base::diag::reason::Reason;
 use peer_base::util::setting;
+use peer_report::facts::files::Core;
 use rustix::process::{Resource, getrlimit};
 
 use crate::diag::state::PeerState;
-use crate::harness::outcome::files::Core;
 use crate::origin::Footprint;
 use crate::os;
 

@@ -8,13 +8,12 @@ use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use peer_base::util::io_thread;
-use peer_base::util::threads;
 use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
+use peer_base::util::{io_thread, threads};
+use peer_report::facts::files::FileEntry;
 
 use super::{cores, run};
 use crate::diag::state::PeerState;
-use crate::harness::outcome::files::FileEntry;
 use crate::origin::Footprint;
 use crate::os;
 use crate::util::files::{FetchedFile, is_log};

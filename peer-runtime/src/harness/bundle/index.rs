@@ -10,9 +10,10 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::BUNDLES_KEPT;
+use peer_report::page;
+use peer_report::page::escaped;
 use rustix::fs::{FlockOperation, flock};
 
-use super::page::{self, escaped};
 use super::run;
 use crate::os::secure_dir;
 use crate::resources;

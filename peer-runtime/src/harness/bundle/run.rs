@@ -1,17 +1,15 @@
 //! The run directory, which holds the bundles of one `cargo test` run. All test executables of the run share it.
 //! Whichever needs it first creates it.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::time::SystemTime;
+use std::{fs, io};
 
-use peer_base::util::name;
-use peer_base::util::setting;
 use peer_base::util::timeouts::BUNDLES_KEPT;
+use peer_base::util::{name, setting};
+use peer_report::page;
 
-use super::page;
 use crate::os::processes::start_time;
 use crate::os::secure_dir;
 use crate::process::client;

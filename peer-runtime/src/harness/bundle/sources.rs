@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use peer_base::diag::location::Location;
+use peer_report::facts::files::Excerpt;
 
-use crate::harness::outcome::files::Excerpt;
 use crate::util::cargo;
 
 /// The maximum number of excerpts in a bundle.

@@ -1,13 +1,13 @@
 //! Writes a bundle.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use peer_base::util::name;
+use peer_report::page;
 
 use super::files::Files;
-use super::{page, run};
+use super::run;
 use crate::scope::Attachment;
 
 /// The maximum number of bytes of a test name or node name that are used in a file name. File systems allow 255 bytes.

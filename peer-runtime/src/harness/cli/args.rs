@@ -8,12 +8,11 @@ use clap::builder::{PathBufValueParser, Resettable, TypedValueParser};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, Command, CommandFactory, FromArgMatches, Parser};
 use libtest_mimic::{ColorSetting, FormatSetting, Trial};
-use peer_base::util::name;
-use peer_base::util::setting;
+use peer_base::util::{name, setting};
+use peer_report::verdict::ShouldPanic;
 
 use super::hints;
 use crate::harness::declare::Test;
-use crate::harness::outcome::ShouldPanic;
 use crate::harness::report::{Format, ReportSettings};
 use crate::harness::settings::Settings;
 use crate::resources::slots;

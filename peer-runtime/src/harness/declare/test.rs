@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use peer_node::diag::failure::Failure;
 use peer_node::protocol::registry::SourceLocation;
+use peer_report::verdict::ShouldPanic;
 
 use super::body::{BodyFuture, BodyResult};
 use super::group::Repeat;
@@ -14,7 +15,6 @@ use super::member::Member;
 use super::runtime::{Flavor, RuntimeSpec};
 use crate::api::options::{Connection, Crashes, StartOptions};
 use crate::api::warning::{Policy, Warning};
-use crate::harness::outcome::verdict::ShouldPanic;
 use crate::origin::Peer;
 
 /// Every `#[peer_test]` of this executable.

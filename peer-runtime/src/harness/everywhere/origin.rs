@@ -9,10 +9,11 @@ use peer_node::api::codec;
 use peer_node::api::mailbox::Mailbox;
 use peer_node::diag::error::Error;
 use peer_node::diag::panic::RemotePanic;
+use peer_report::problem::Problem;
+use peer_report::rank_failure::{RankCause, RankFailure};
 
 use super::node::{self, Comment, Job, RankError};
 use crate::harness::declare::Test;
-use crate::harness::outcome::{Problem, RankCause, RankFailure};
 use crate::origin::call_name::CallName;
 use crate::origin::{Peer, attach, look_for_end};
 use crate::scope::{self, Scope};

@@ -4,15 +4,15 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_inspect::Connection;
+use peer_report::cause::first_cause::FirstCause;
+#[cfg(feature = "faults")]
+use peer_report::facts::replay::Replay;
+use peer_report::facts::timeline::TestActivity;
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
 
 use super::collect::Failure;
-use super::first_cause::FirstCause;
 use super::peers::Peers;
-use super::problem::Problem;
-#[cfg(feature = "faults")]
-use super::replay::Replay;
-use super::report::Attempt;
-use crate::diag::timeline::TestActivity;
 #[cfg(feature = "harness")]
 use crate::harness::bundle;
 #[cfg(feature = "faults")]

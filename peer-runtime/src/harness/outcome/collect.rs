@@ -2,19 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
-use peer_inspect::hang::{Chain, Hang};
+use peer_report::cause::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use peer_report::cause::node_facts::NodeFacts;
+use peer_report::facts::line::Line;
+use peer_report::facts::place::RunningFunction;
+use peer_report::foreign::client_errors;
+use peer_report::foreign::client_errors::mentions;
+use peer_report::problem::Problem;
 
-use super::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
-use super::node_facts::NodeFacts;
 use super::node_panics::NodePanic;
 use super::peers::Peers;
-use super::place::RunningFunction;
-use super::problem::Problem;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::diag::foreign::client_errors::{self, mentions};
-use crate::diag::line::Line;
 use crate::origin::Snapshot;
 use crate::scope::{Scope, UnlinkedExit};
 

@@ -1,8 +1,8 @@
 //! Turns errors and panics, which may refer to live peers, into plain data.
 
 use peer_node::diag::error::Error;
+use peer_report::problem::{ErrorProblem, OwnError, Problem};
 
-use super::problem::{ErrorProblem, OwnError, Problem};
 use crate::harness::declare::BodyError;
 use crate::scope::Scope;
 

@@ -2,11 +2,11 @@
 
 use peer_base::diag::location::Location;
 use peer_node::protocol::registry::SourceLocation;
+use peer_report::problem::Problem;
+use peer_report::report::{Attempt, Declaration, Report, Unit};
+use peer_report::verdict::Verdict;
 
 use super::attempt::{AttemptOutcome, Contents};
-use super::problem::Problem;
-use super::report::{Attempt, Declaration, Report, Unit};
-use super::verdict::Verdict;
 use crate::harness::declare::{Hook, Test};
 use crate::harness::plan::before_in_sequence;
 use crate::harness::rerun::{self, Ignored};

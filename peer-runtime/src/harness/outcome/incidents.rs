@@ -4,7 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::problem::{Crash, Problem};
+use peer_report::problem::{Crash, Problem};
+
 use crate::api::incident::{Incident, Judged};
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::Verdict;

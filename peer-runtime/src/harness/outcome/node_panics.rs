@@ -11,9 +11,10 @@ use peer_base::diag::stack_frame::StackFrame;
 use peer_base::util::timeouts::Deadline;
 use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
+use peer_report::facts::line::Line;
+use peer_report::foreign::printed_panic;
 
-use crate::diag::foreign::crashes::{Report, printed_panic};
-use crate::diag::line::Line;
+use crate::diag::foreign::crashes::Report;
 use crate::origin::Snapshot;
 use crate::scope::Scope;
 use crate::util::cargo;

@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::problem::Problem;
 
 use super::evidence;
 use crate::harness::event::Note;
-use crate::harness::outcome::{AttemptOutcome, Problem};
+use crate::harness::outcome::AttemptOutcome;
 use crate::harness::report::{self, PlainReport};
 use crate::scope::Scope;
 

@@ -2,8 +2,10 @@
 //! test fails. The diagnosis follows when the failure is reported.
 
 use peer_base::util::io_thread;
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
 
-use crate::harness::outcome::{Attempt, AttemptOutcome, Peers, Problem};
+use crate::harness::outcome::{AttemptOutcome, Peers};
 use crate::harness::run::nemesis;
 use crate::scope::{self, Scope};
 

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
+use peer_report::problem::Problem;
 
 use super::ended::{self, Ended};
 use super::{evidence, thread};
-use crate::harness::ending;
 use crate::harness::event::Note;
-use crate::harness::outcome::{self, Consequences, Peers, Problem};
+use crate::harness::outcome::{Consequences, Peers};
 use crate::harness::report::{self, Libtest, PlainReport};
+use crate::harness::{ending, outcome};
 use crate::scope::{Occasion, Scope};
 
 /// The maximum number of panics per test that are reported immediately. A test that catches its panics may panic any

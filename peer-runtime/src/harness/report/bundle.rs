@@ -5,14 +5,19 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use peer_base::util::{setting, truncate};
+use peer_report::bundle_texts;
+use peer_report::bundle_texts::Run;
+use peer_report::facts::files::Core;
+use peer_report::json::result_json;
+use peer_report::problem::Problem;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::report::{Attempt, Report};
+use peer_report::verdict::Verdict;
 
-use super::bundle_texts::{self, Run};
-use super::render::palette::Palette;
-use super::render::result::{Rendered, skip_reason};
-use super::{plain, result_json};
+use super::plain;
 use crate::harness::bundle::{self, Bundle, cores, github, index, sources};
-use crate::harness::outcome::files::Core;
-use crate::harness::outcome::{Attempt, AttemptOutcome, Finished, Peers, Problem, Report, Subject, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::harness::running;
 
 /// The maximum length of a headline in a list of failed tests, in bytes.

@@ -6,13 +6,11 @@ use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use super::plain;
-use super::render::notes::{caller, error_line};
 use crate::harness::event::{Event, EventSink};
-use crate::harness::runner;
-use crate::harness::running;
+use crate::harness::report::notes::{caller, error_line};
+use crate::harness::{runner, running};
 use crate::os;
-use crate::process::client;
-use crate::process::host;
+use crate::process::{client, host};
 
 /// After a test has called `exit`, how long to wait for the reports to be written. The limit is needed because the
 /// program that reads them may have stopped reading.

@@ -4,14 +4,15 @@
 use std::collections::HashSet;
 use std::fmt::Write;
 
+use peer_report::render::nodes::seconds;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, round, word};
+use peer_report::verdict::Verdict;
+
 use super::message::Message;
-use super::render::nodes::seconds;
-use super::render::notes::kind;
-use super::render::palette::Palette;
-use super::render::result::{Rendered, round, word};
 use super::terminal::Terminal;
 use crate::harness::event::{Event, Summary};
-use crate::harness::outcome::Verdict;
+use crate::harness::report::notes::kind;
 
 /// How many characters a line of the terse format has. Libtest uses the same.
 const COLUMNS: usize = 88;

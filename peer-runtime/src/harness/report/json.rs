@@ -1,13 +1,15 @@
 //! `--format json`: one line for each event. `docs/src/formats.md` documents the fields.
 
+use peer_report::json::object::Object;
+use peer_report::json::result_json;
+use peer_report::json::result_json::some;
+
 use super::message::Message;
-use super::object::Object;
-use super::render::notes::{NodeActivity, kind};
-use super::result_json::{self, some};
 use super::settings::Format;
 use super::terminal::Terminal;
 use crate::harness::declare::Test;
 use crate::harness::event::{Event, Summary};
+use crate::harness::report::notes::{NodeActivity, kind};
 
 /// Prints `message` as one line of JSON. Prints nothing if the JSON format has no event for this kind of message.
 pub(super) fn print(message: &Message<'_>, terminal: &mut Terminal) {

@@ -8,14 +8,14 @@ use std::time::Duration;
 use std::{fs, process};
 
 use peer_base::util::name;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::verdict::Verdict;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString};
 
 use super::message::Message;
-use super::render::palette::Palette;
-use super::render::result::{Rendered, skip_reason};
 use super::terminal::Terminal;
 use crate::harness::event::Event;
-use crate::harness::outcome::Verdict;
 
 pub(super) struct JUnit {
     /// The path as the user gave it, for error messages.

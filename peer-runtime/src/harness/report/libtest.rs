@@ -9,14 +9,14 @@ use std::io::{self, IsTerminal};
 
 use peer_base::util::timeouts::debugged;
 use peer_base::util::{sanitize, setting};
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, round};
+use peer_report::verdict::ShouldPanic;
 
-use super::plain;
-use super::render::notes;
-use super::render::palette::Palette;
-use super::render::result::{Rendered, round};
-use super::uncaptured;
+use super::{plain, uncaptured};
 use crate::harness::event::Event;
-use crate::harness::outcome::{Finished, ShouldPanic};
+use crate::harness::outcome::Finished;
+use crate::harness::report::notes;
 use crate::harness::settings;
 
 fn has_argument(names: &[&str]) -> bool {

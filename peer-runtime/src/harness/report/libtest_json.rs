@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use peer_report::json::object::Object;
+use peer_report::json::result_json;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::skip_reason;
+
+use super::json;
 use super::message::Message;
-use super::object::Object;
-use super::render::palette::Palette;
-use super::render::result::skip_reason;
 use super::terminal::Terminal;
-use super::{json, result_json};
 use crate::harness::event::{Event, Summary, UnitKind};
 
 #[derive(Default)]

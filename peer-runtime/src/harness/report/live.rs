@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use peer_base::util::threads;
 
-use super::render::notes;
 use super::{plain, uncaptured};
 use crate::harness::event::{Event, EventSink, events};
+use crate::harness::report::notes;
 
 /// How long a report waits for earlier lines to be printed. The limit is needed because the test may hold the lock on
 /// standard error.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::render::notes::Activity;
-use super::render::result::Rendered;
+use peer_report::render::result::Rendered;
+
 use crate::harness::event::{Event, Running};
+use crate::harness::report::notes::Activity;
 
 /// An event of the run, or a message that the reporter thread derived from events.
 pub(super) enum Message<'a> {

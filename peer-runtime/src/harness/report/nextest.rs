@@ -5,10 +5,10 @@
 //! `peer::main!()`, a panic is printed only inside a report, so a panic needs an `Error: ` line too.
 
 use super::message::Message;
-use super::render::notes::error_line;
 use super::terminal::Terminal;
 use super::uncaptured;
 use crate::harness::event::Event;
+use crate::harness::report::notes::error_line;
 
 #[derive(Default)]
 pub(super) struct Nextest {

@@ -2,12 +2,13 @@
 //! later, once the run is known to have failed.
 
 use peer_base::util::sanitize;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::Rendered;
+use peer_report::report::{Attempt, Report};
 
 use super::plain;
-use super::render::notes;
-use super::render::palette::Palette;
-use super::render::result::Rendered;
-use crate::harness::outcome::{Attempt, AttemptOutcome, Finished, Report, Subject};
+use crate::harness::outcome::{AttemptOutcome, Finished, Subject};
+use crate::harness::report::notes;
 use crate::harness::runner;
 
 pub(crate) struct PlainReport {

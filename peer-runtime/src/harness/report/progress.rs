@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use peer_base::util::timeouts;
+use peer_report::render::palette::Palette;
 
-use super::render::palette::Palette;
 use crate::harness::event::{Event, Running};
 
 /// The minimum interval between two redraws of the progress line.

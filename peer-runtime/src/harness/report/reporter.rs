@@ -2,22 +2,23 @@
 
 use std::thread::{self, JoinHandle};
 
+use peer_report::render::result::Rendered;
+
 use super::bundle::Bundles;
 use super::human::Human;
-use super::json;
 #[cfg(feature = "junit")]
 use super::junit::JUnit;
 use super::libtest_json::LibtestJson;
 use super::message::Message;
 use super::nextest::Nextest;
-use super::plain;
 use super::progress::Progress;
-use super::render::notes::{self, Activity};
-use super::render::result::Rendered;
 use super::settings::{Format, ReportSettings};
 use super::terminal::Terminal;
+use super::{json, plain};
 use crate::harness::declare::Test;
 use crate::harness::event::{Event, Events};
+use crate::harness::report::notes;
+use crate::harness::report::notes::Activity;
 
 /// The reporter thread of a run.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! Shows what the running tests are doing.
 
 use peer_base::util::timeouts::{Deadline, QUESTIONS};
+use peer_report::render::nodes::seconds;
 
 use super::plain;
-use super::render::nodes::seconds;
-use super::render::notes::Activity;
 use crate::harness::event::Running;
 use crate::harness::outcome::Peers;
+use crate::harness::report::notes::Activity;
 use crate::harness::running;
 
 /// Prints the activity and the stacks of the nodes of all running tests and hooks.
@@ -22,7 +22,7 @@ pub(crate) fn print_running() {
 
 fn text(running: &Running) -> String {
     let peers = Peers::looked_at(&running.scope, true, Deadline::after(QUESTIONS));
-    let stacks = super::render::stacks::listing(&peers.stacks.nodes(), &peers.awaits);
+    let stacks = peer_report::render::stacks::listing(&peers.stacks.nodes(), &peers.awaits);
     let since = seconds(running.since.elapsed());
     format!("[peer] {} has been running for {since}\n{}{}", running.name, Activity::of(running).text(), stacks)
 }

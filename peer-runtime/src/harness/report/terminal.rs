@@ -6,10 +6,9 @@ use std::os::fd::AsFd;
 
 use anstream::{AutoStream, ColorChoice};
 use indicatif::{ProgressBar, ProgressStyle};
-use peer_base::util::sanitize;
-use peer_base::util::setting;
+use peer_base::util::{sanitize, setting};
+use peer_report::render::palette::Palette;
 
-use super::render::palette::Palette;
 use super::settings::{Format, ReportSettings};
 
 pub(super) struct Terminal {

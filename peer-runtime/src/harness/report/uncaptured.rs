@@ -5,12 +5,12 @@ use std::fs::File;
 use std::io::{IsTerminal, Write};
 
 use peer_base::util::sanitize;
+use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::verdict::Verdict;
 
 use super::plain;
-use super::render::notes;
-use super::render::result::{Rendered, skip_reason};
 use crate::harness::event::Note;
-use crate::harness::outcome::Verdict;
+use crate::harness::report::notes;
 use crate::os::{self, processes};
 
 /// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines

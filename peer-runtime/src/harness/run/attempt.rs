@@ -5,6 +5,9 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts;
+use peer_report::problem::Problem;
+use peer_report::report::Blocked;
+use peer_report::verdict::ShouldPanic;
 
 use super::booting::Booting;
 use super::cancel::Cancel;
@@ -14,9 +17,7 @@ use crate::api::warning::Policy;
 use crate::harness::declare::{Body, Fixtures, Hook, Inputs, Test, TestStatus, Value};
 use crate::harness::event::{EventSink, Note};
 use crate::harness::everywhere;
-use crate::harness::outcome::{
-    AttemptOutcome, Blocked, Consequences, Ended, Problem, ShouldPanic, claim_panic, returned,
-};
+use crate::harness::outcome::{AttemptOutcome, Consequences, Ended, claim_panic, returned};
 use crate::scope::{Conclusion, Scope, Show};
 
 /// What a test inherits from its groups.

@@ -6,10 +6,11 @@ use std::sync::Weak;
 use std::task::{Context, Poll, Waker};
 
 use peer_node::diag::error::Error;
+use peer_report::problem::Problem;
 
 use crate::api::options::StartOptions;
 use crate::harness::declare::{BodyError, Each, Member, Test};
-use crate::harness::outcome::{Problem, not_booted, returned};
+use crate::harness::outcome::{not_booted, returned};
 use crate::origin::{AfterRestart, Handle, Peer};
 use crate::scope::{Nodes, Scope, ct_peer};
 

@@ -5,13 +5,15 @@ use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use peer_base::util::{io_thread, timeouts};
+use peer_report::problem::Problem;
+use peer_report::report::Blocked;
 
 use super::cancel::Cancel;
 use super::nemesis;
 use super::worker::{Job, Purpose, Worker};
 use crate::harness::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::{AttemptOutcome, Blocked, Consequences, Ended, Peers, Problem, claim_panic, returned};
+use crate::harness::outcome::{AttemptOutcome, Consequences, Ended, Peers, claim_panic, returned};
 use crate::scope::{Scope, Show};
 
 /// Why the scope of a group ends.

@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::problem::Problem;
+use peer_report::verdict::{SkippedBy, Verdict};
 
 use crate::harness::declare::Test;
 use crate::harness::event::{Event, EventSink, Running, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Finished, Peers, Problem, SkippedBy, Subject, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::harness::running;
 use crate::scope::Scope;
 

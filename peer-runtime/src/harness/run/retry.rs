@@ -1,7 +1,11 @@
 //! Retries: decides whether a failed test runs again, and computes the verdict from all its attempts.
 
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
+use peer_report::verdict::Verdict;
+
 use crate::harness::declare::Test;
-use crate::harness::outcome::{Attempt, AttemptOutcome, Problem, Verdict};
+use crate::harness::outcome::AttemptOutcome;
 
 /// How many lines of output are kept from an attempt that is retried.
 const LINES: usize = 100;

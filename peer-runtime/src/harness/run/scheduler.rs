@@ -7,6 +7,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::problem::Problem;
+use peer_report::verdict::{SkippedBy, Verdict};
 
 use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
@@ -18,7 +20,7 @@ use super::retry::{self, Tried};
 use super::tally::Tally;
 use crate::harness::declare::{Fixtures, Hook, Test};
 use crate::harness::event::{Event, EventSink, Note, Summary, UnitKind};
-use crate::harness::outcome::{AttemptOutcome, Ended, Finished, Problem, SkippedBy, Subject, Verdict};
+use crate::harness::outcome::{AttemptOutcome, Ended, Finished, Subject};
 use crate::harness::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::harness::running;
 use crate::resources::slots::{self, Wait};

@@ -1,7 +1,8 @@
 //! Counts the results of the tests and groups directly inside a group, for one round.
 
+use peer_report::verdict::Verdict;
+
 use crate::harness::declare::Until;
-use crate::harness::outcome::Verdict;
 
 /// How many of the tests and groups directly inside a group passed and failed in one round. A nested group counts as a
 /// single result.

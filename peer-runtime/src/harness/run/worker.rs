@@ -11,18 +11,19 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::location::Location;
-use peer_base::util::setting;
-use peer_base::util::threads;
 use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
+use peer_base::util::{setting, threads};
 use peer_inspect::OwnThread;
 use peer_node::diag::panic::{self, Skip};
+use peer_report::facts::place::Place;
+use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
 use tokio::sync::Notify;
 
 use super::cancel::{Cancel, Subscription};
 use crate::api::observation::Poller;
 use crate::harness::awaits;
 use crate::harness::declare::{Flavor, RuntimeSpec, Value, drive};
-use crate::harness::outcome::{ErrorProblem, PanicProblem, Peers, Place, Problem};
+use crate::harness::outcome::Peers;
 use crate::scope::{self, Conclusion, Occasion, Scope, Show};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use peer_report::facts::timeline::{Activity, ActivityKind};
+
 use super::Snapshot;
-use crate::diag::timeline::{Activity, ActivityKind};
 use crate::origin::footprint::Footprint;
 use crate::origin::pending_calls::CallInFlight;
 use crate::origin::timeline::Done;

@@ -5,8 +5,9 @@ use std::fs;
 use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 
+use peer_report::facts::limits::{Limits, Listener, MemoryLimit, Usage};
+
 use super::turns::wait_for_turns;
-use crate::os::limits::{Limits, Listener, MemoryLimit, Usage};
 use crate::os::listed_children;
 use crate::os::procfs::{Fields, Proc, TcpState};
 

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 // Queries for information that callers can do without. These stubs return an empty or default value.
 
 #[cfg(feature = "test")]
-pub(crate) fn read_limits(_: &[u32]) -> Vec<crate::os::limits::Limits> {
+pub(crate) fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
     Vec::new()
 }
 

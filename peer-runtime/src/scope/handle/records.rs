@@ -7,12 +7,12 @@ use std::time::Instant;
 use peer_base::util::mutex::Mutex;
 #[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
+use peer_report::facts::labels::Labels;
+use peer_report::facts::line::Line;
+use peer_report::facts::timeline::BandSpan;
 
 use super::Scope;
 use crate::diag::fault_band::FaultBand;
-use crate::diag::labels::Labels;
-use crate::diag::line::Line;
-use crate::diag::timeline::BandSpan;
 use crate::origin::Snapshot;
 use crate::scope::panics::Panics;
 use crate::util::bounded_log::BoundedLog;

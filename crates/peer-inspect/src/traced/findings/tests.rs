@@ -1,5 +1,6 @@
 use std::time::{Duration, Instant};
 
+use peer_base::diag::hang::{End, Party, WayOut};
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
 
@@ -9,7 +10,6 @@ use super::super::exchange::{self, Status};
 use super::super::requests::Framing;
 use super::super::sockets::{Endpoint, Socket, Sockets};
 use super::*;
-use crate::hang::{End, Party, WayOut};
 
 /// The port of the test's connection to the first node.
 const TEST: u16 = 999;

@@ -1,11 +1,11 @@
 //! The table of the lines with which runtimes and programs begin the report of a crash.
 
 use peer_base::diag::reason::Reason;
+use peer_report::foreign::{logged_panic, printed_panic};
 
 use super::report::Fate::{Ends, MayEnd, Survives};
 use super::report::Kind::{Abort, Child, Exception, Panic, Sanitizer};
 use super::report::{Fate, Kind, Report};
-use super::{logged_panic, printed_panic};
 
 /// What the lines after the first one add to a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

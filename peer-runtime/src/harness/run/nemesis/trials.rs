@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::diag::span::SpanKind;
+use peer_report::facts::replay::Replay;
+use peer_report::problem::Problem;
+use peer_report::verdict::Verdict;
 
 use super::histories;
 use crate::harness::declare::Test;
 use crate::harness::event::{EventSink, Note};
-use crate::harness::outcome::replay::Replay;
-use crate::harness::outcome::{AttemptOutcome, Problem, Verdict};
+use crate::harness::outcome::AttemptOutcome;
 use crate::harness::rerun;
 use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};

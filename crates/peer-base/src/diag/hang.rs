@@ -1,0 +1,232 @@
+//! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
+
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::diag::node_id::NodeId;
+use crate::diag::trace::Trace;
+
+/// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Hang {
+    /// The nodes that a signal has stopped.
+    pub stopped: Vec<NodeId>,
+    /// The wait cycles, which are possible deadlocks.
+    pub cycles: Vec<Cycle>,
+    /// Wait chains whose first thread or task is spinning, or is blocking its async runtime.
+    pub stalls: Vec<Chain>,
+    /// The unanswered requests, with the most likely cause of the failure first.
+    pub requests: Vec<Request>,
+    /// The remote calls that have not returned. Each entry has the path of the called function and its wait chain.
+    pub calls: Vec<(String, Chain)>,
+    /// Wait chains whose first thread or task is in a suspicious wait. In a healthy server, such a wait is normally
+    /// brief.
+    pub suspects: Vec<Chain>,
+    /// The kinds of thread or task that seem to be missing on a node, because the other nodes have more of them.
+    pub missing: Vec<Missing>,
+}
+
+/// A wait cycle: threads and tasks that each wait for the next.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Cycle {
+    /// The threads and tasks in the cycle.
+    pub members: Vec<Party>,
+    /// Other threads and tasks that wait for a lock in the cycle. They matter because a writer queued on an `RwLock`
+    /// blocks the lock's readers.
+    pub waiters: Vec<Party>,
+    /// An event that could still end a member's wait, if there is one.
+    pub way_out: Option<WayOut>,
+    /// Whether an unanswered request or call is waiting for this cycle.
+    pub holds_up_request: bool,
+    /// `None` if the cycle still exists. Otherwise the cycle was found only in earlier snapshots of the nodes' heaps,
+    /// and this is the time between those snapshots and the failure.
+    pub age: Option<Duration>,
+}
+
+/// An event that could end one of the waits in a cycle. A cycle with such an event is not necessarily a deadlock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum WayOut {
+    /// The wait has a timeout.
+    Timer,
+    /// The wait could be ended by another `select!` branch, another task in a `JoinSet`, or a permit that no task
+    /// holds.
+    Other,
+}
+
+/// A request on a TCP connection that a node has not answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Request {
+    /// The node that has not answered.
+    pub node: NodeId,
+    /// The node's port.
+    pub port: u16,
+    /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
+    /// of the connection.
+    pub waited: Option<Duration>,
+    /// The wait chain that holds up the answer.
+    pub chain: Chain,
+    /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of the nodes' heaps,
+    /// and this is the time between those snapshots and the failure.
+    pub age: Option<Duration>,
+}
+
+/// A wait chain: a sequence of threads and tasks in which each waits for the next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Chain {
+    /// The threads and tasks of the chain, called its parties. Each party waits for the next.
+    pub parties: Vec<Party>,
+    /// What the last party is waiting for.
+    pub end: End,
+}
+
+/// What the last thread or task in a chain is waiting for, as far as that is known.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub enum End {
+    /// Nothing more is known.
+    #[default]
+    Unknown,
+    /// The last party waits for an earlier party in the same chain.
+    Loop,
+    /// The last party waits for a member of a wait cycle.
+    Cycle,
+    /// The last party waits on a connection to the given node, and that node has not accepted the connection.
+    Unaccepted(NodeId),
+    /// The last party waits on a connection to the given node, and that node has not read all the data sent to it.
+    Unread(NodeId),
+    /// The last party waits on a connection to the given node. No user code that owns the connection was found on that
+    /// node.
+    Unseen(NodeId),
+    /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
+    NoPermit,
+    /// The last party waits for a lock whose holder was not found. These threads, in no particular order, have the
+    /// lock's address on their stacks.
+    AnyOf(Vec<Party>),
+}
+
+/// A thread or a task in a chain or a cycle.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub struct Party {
+    /// The node in which the thread or task runs.
+    pub node: NodeId,
+    /// Whether the party is a thread. Otherwise it is an async task.
+    pub is_thread: bool,
+    /// Where the party is in the user's code.
+    pub trace: Trace,
+    /// What the party was observed to do.
+    pub state: Activity,
+    /// How the previous party in the chain depends on this party.
+    pub link: Option<Link>,
+}
+
+/// What a thread or task was observed to do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Activity {
+    /// The party uses the processor without making progress.
+    Spins,
+    /// The party blocks a thread of an async runtime, so that the thread cannot run other tasks.
+    BlocksRuntime,
+    /// The party made no observed progress. The `WaitKind` is `None` if the party waits for several things, or for
+    /// something unknown.
+    Waits(Option<WaitKind>),
+    /// The party made no progress, although messages are queued in its channel.
+    LeavesMessages,
+    /// The party made progress while it was observed.
+    Moves,
+}
+
+/// How the previous party in a chain depends on this party.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum Link {
+    /// This party holds the resource that the previous party waits for.
+    Holds(WaitKind),
+    /// This party may hold the resource: the only evidence is an address on its stack.
+    MayHold(WaitKind),
+    /// This party owns the other end of the previous party's connection.
+    Connection,
+    /// This party owns the listening socket that has not yet accepted the previous party's connection.
+    Listener,
+}
+
+/// What a thread or task waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub enum WaitKind {
+    /// A mutex or a read-write lock.
+    Lock,
+    /// Free capacity in a bounded channel.
+    FullChannel,
+    /// A permit of a semaphore.
+    Permit,
+    /// The value of a one-shot channel.
+    Reply,
+    /// The end of another thread or task.
+    Join,
+    /// A wait for any task in a `JoinSet`.
+    JoinAny,
+    /// A `Notify`, a condition variable or a barrier.
+    Event,
+    /// The next message of a channel.
+    Message,
+    /// A socket or another file descriptor.
+    Io,
+    /// The expiry of a timer.
+    Timer,
+}
+
+impl WaitKind {
+    /// Returns whether this kind of wait is typical of an idle server.
+    pub fn is_idle(self) -> bool {
+        matches!(self, Self::Message | Self::Io | Self::Timer)
+    }
+
+    /// Returns whether this kind of wait is contention for a resource, which is brief in most healthy servers.
+    pub fn is_contention(self) -> bool {
+        matches!(self, Self::Lock | Self::FullChannel | Self::Permit)
+    }
+}
+
+/// A kind of thread or task that seems to be missing on one node. All other nodes that run the same executable have
+/// more threads or tasks of this kind.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Missing {
+    /// The node that has fewer of these threads or tasks.
+    pub node: NodeId,
+    /// The count on this node, and the count on each of the other nodes.
+    pub counts: [usize; 2],
+    /// An example of the missing thread or task, taken from another node.
+    pub example: Party,
+}
+
+impl Party {
+    /// Returns `thread` or `task`.
+    pub fn kind(&self) -> &'static str {
+        if self.is_thread { "thread" } else { "task" }
+    }
+
+    /// Returns whether both parties are on the same node and have the same trace.
+    pub fn is_alike(&self, other: &Self) -> bool {
+        self.node == other.node && self.trace == other.trace
+    }
+}
+
+impl Activity {
+    /// Describes the state as a verb phrase that completes "a task that ...".
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::Spins => "spins",
+            Self::BlocksRuntime => "blocks its async runtime",
+            Self::LeavesMessages => "leaves messages in its channel",
+            Self::Moves => "still runs now and then",
+            Self::Waits(Some(WaitKind::Lock)) => "waits for a lock",
+            Self::Waits(Some(WaitKind::FullChannel)) => "waits to send on a full channel",
+            Self::Waits(Some(WaitKind::Permit)) => "waits for a semaphore",
+            Self::Waits(Some(WaitKind::Reply)) => "waits for a reply",
+            Self::Waits(Some(WaitKind::Join | WaitKind::JoinAny)) => "waits for another thread or task to end",
+            Self::Waits(Some(WaitKind::Event)) => "waits for a notification",
+            Self::Waits(Some(WaitKind::Message)) => "waits for a message",
+            Self::Waits(Some(WaitKind::Io)) => "waits for I/O",
+            Self::Waits(Some(WaitKind::Timer)) => "waits for a timer",
+            Self::Waits(None) => "waits",
+        }
+    }
+}

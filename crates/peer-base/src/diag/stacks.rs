@@ -1,0 +1,70 @@
+//! The threads and tasks of a node, as plain data for reports.
+
+use std::time::Instant;
+
+use serde::Serialize;
+
+use crate::diag::libraries::Unrecognised;
+use crate::diag::node_id::NodeId;
+use crate::diag::stack_frame::StackFrame;
+
+/// The threads and tasks of one node.
+#[derive(Clone, Debug, Serialize)]
+pub struct NodeStacks {
+    /// The name of the node.
+    pub node: String,
+    /// The groups of threads and tasks, with suspects first.
+    pub stacks: Vec<Stack>,
+    /// Whether the node is a Rust program. If it is not, nothing is known about what its threads do.
+    pub is_rust: bool,
+    /// Notes on which information could not be collected, and why.
+    pub notes: Vec<String>,
+    /// The private names of libraries that the node's executable lacks.
+    pub unrecognised: Vec<Unrecognised>,
+    /// A note on the age of the task data, if the tasks were read from an earlier heap copy.
+    pub copied: Option<String>,
+}
+
+impl NodeStacks {
+    /// Returns `notes`, `unrecognised` and `copied` as text.
+    pub fn all_notes(&self) -> Vec<String> {
+        let unrecognised = self.unrecognised.iter().map(ToString::to_string);
+        self.notes.iter().cloned().chain(unrecognised).chain(self.copied.clone()).collect()
+    }
+}
+
+/// Threads or tasks that have the same frames.
+#[derive(Clone, Debug, Serialize)]
+pub struct Stack {
+    /// `thread` or `task`.
+    pub kind: &'static str,
+    /// How many threads or tasks have these frames.
+    pub count: usize,
+    /// Why these threads or tasks are suspects, such as `waits for a lock`. Empty if they are idle.
+    pub evidence: Vec<&'static str>,
+    /// The user code's stack frames, innermost first. They are preceded by the library function that the user code
+    /// called. Empty if these threads or tasks run no user code.
+    pub frames: Vec<StackFrame>,
+}
+
+/// The remote functions that a node may be running for its origin.
+#[derive(Debug)]
+pub struct Functions {
+    /// The paths of all remote functions.
+    pub remote: Vec<String>,
+    /// The node name and function path of each call that has not returned.
+    pub in_flight: Vec<(String, String)>,
+}
+
+/// The observed state of a TCP connection from this process to a node.
+#[derive(Clone, Debug)]
+pub struct Connection {
+    /// The node at the other end of the connection.
+    pub node: NodeId,
+    /// The node's port.
+    pub port: u16,
+    /// When the connection was first seen, and when it was last seen.
+    pub seen: [Instant; 2],
+    /// When the connection's last request was sent, if that request was not answered.
+    pub unanswered_since: Option<Instant>,
+}

@@ -1,0 +1,41 @@
+//! Writes a node's resource usage and logged errors to `summary.json`. `docs/src/formats.md` documents the fields.
+
+use peer_base::util::sanitize;
+
+use crate::cause::node_facts::{ErrorLine, ErrorLines};
+use crate::facts::limits::{Limits, Listener, MemoryLimit, Usage};
+use crate::json::object::Object;
+
+/// Adds the logged errors and the resource usage to the JSON object of a node.
+pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, errors: &ErrorLines) -> Object<'a> {
+    let node = node.with_all("errors", errors.kept.iter().map(error)).with("other_errors", errors.left_out);
+    let Some(Limits { descriptors, resident, memory, listeners }) = limits else { return node };
+    node.with_some("descriptors", descriptors.map(usage))
+        .with_some("resident_bytes", *resident)
+        .with_all("memory_limits", memory.iter().map(|(kind, bytes)| usage(*bytes).with("kind", name(*kind))))
+        .with_all("listeners", listeners.iter().map(listener))
+}
+
+fn usage<'a>(Usage { used, limit }: Usage) -> Object<'a> {
+    Object::default().with("used", used).with("limit", limit)
+}
+
+fn name(kind: MemoryLimit) -> &'static str {
+    match kind {
+        MemoryLimit::AddressSpace => "address_space",
+        MemoryLimit::Data => "data",
+        MemoryLimit::ControlGroup => "cgroup",
+    }
+}
+
+fn listener<'a>(listener: &Listener) -> Object<'a> {
+    Object::default().with("port", u32::from(listener.port)).with("unaccepted", listener.unaccepted)
+}
+
+fn error<'a>(error: &ErrorLine) -> Object<'a> {
+    Object::default()
+        .with("text", sanitize::text(&error.text).into_owned())
+        .with("count", error.count)
+        .with("first", error.first.as_secs_f64())
+        .with("last", error.last.as_secs_f64())
+}

@@ -1,0 +1,145 @@
+//! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time. `docs/src/formats.md`
+//! documents the fields.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use peer_base::diag::location::Location;
+use peer_base::util::sanitize;
+
+use crate::cause::first_cause::Finding;
+use crate::facts::description::Description;
+use crate::facts::labels::Labels;
+use crate::facts::line::{Line, LineKind};
+use crate::facts::timeline::{ActivityKind, TestActivity};
+use crate::foreign::{log_lines, places};
+use crate::json::object::Object;
+use crate::render::nodes::{is_error, seconds};
+use crate::render::result::Rendered;
+use crate::render::short_names::local;
+
+/// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
+pub(super) const VERSION: u32 = 1;
+
+struct Event<'a> {
+    at: Duration,
+    took: Option<Duration>,
+    node: &'a str,
+    /// For a band (a long-lasting fault), the nodes that it affects.
+    nodes: Option<&'a [String]>,
+    kind: &'static str,
+    text: Cow<'a, str>,
+    /// Whether a line of output reports an error.
+    is_error: bool,
+}
+
+impl<'a> Event<'a> {
+    /// Creates an event that belongs to the test itself, not to a node.
+    fn new(at: Duration, kind: &'static str, text: impl Into<Cow<'a, str>>) -> Self {
+        Self { at, took: None, node: "", nodes: None, kind, text: text.into(), is_error: false }
+    }
+}
+
+pub(super) fn json(result: &Rendered<'_>) -> String {
+    let (last, reported) = (result.last, reported_panics(result));
+    let mut events: Vec<_> = last.nodes.all().flat_map(|(node, _)| activities(node)).collect();
+    for band in &last.bands {
+        events.push(Event {
+            took: Some(band.took),
+            nodes: Some(&band.nodes),
+            ..Event::new(band.at, "band", &band.text)
+        });
+        if band.is_healed {
+            events.push(Event::new(band.at + band.took, "healed", format!("healed: {}", band.text)));
+        }
+    }
+    let dropped = last.output.len() - result.details.output.len();
+    if dropped > 0 {
+        events.push(Event::new(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out")));
+    }
+    events.extend(result.details.output.iter().map(|line| output(line, &reported)));
+    events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
+    events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
+    events.sort_by_key(|event| event.at);
+    let line = |Event { at, took, node, nodes, kind, text, is_error }: &Event<'_>| {
+        Object::default()
+            .with("version", VERSION)
+            .with("at", at.as_secs_f64())
+            .with("kind", *kind)
+            .with("node", *node)
+            .with("text", &*sanitize::text(text))
+            .with_some("took", took.map(|took| took.as_secs_f64()))
+            .with_some("nodes", *nodes)
+            .with_some("error", is_error.then_some(true))
+            .line()
+    };
+    events.iter().map(line).collect()
+}
+
+/// Returns the events for a peer's activities.
+fn activities(Description { id, activities, crash, .. }: &Description) -> Vec<Event<'_>> {
+    let last_end = activities.iter().rposition(|activity| activity.kind == ActivityKind::End);
+    let mut events = Vec::new();
+    for (number, activity) in activities.iter().enumerate() {
+        let (kind, lasts) = match activity.kind {
+            ActivityKind::Boot => ("boot", true),
+            ActivityKind::Call => ("call", true),
+            ActivityKind::Barrier => ("barrier", true),
+            ActivityKind::Cast => ("cast", false),
+            ActivityKind::Crash => ("crash", false),
+            ActivityKind::End => ("down", false),
+        };
+        let event = match crash.as_ref().filter(|_| last_end == Some(number)) {
+            Some(why) => Event::new(activity.at, "crash", format!("crashed: {why}")),
+            None => Event::new(activity.at, kind, activity.to_string()),
+        };
+        events.push(Event { took: lasts.then_some(activity.took), node: &id.name, ..event });
+    }
+    events
+}
+
+/// Returns the event for a line of console output.
+fn output<'a>(line: &'a Line, reported: &[Location]) -> Event<'a> {
+    let kind = match line.kind {
+        LineKind::Fault => "fault",
+        _ if places::of_panic(&line.text).is_some_and(|at| reported.contains(&at)) => "panic",
+        LineKind::Note => "note",
+        LineKind::Output => "output",
+    };
+    Event { node: local(&line.node), is_error: is_error(line), ..Event::new(line.at, kind, &line.text) }
+}
+
+/// The locations of the panics that are reported as a finding, a failure or the reason for a crash. Any other panic was
+/// caught or expected.
+fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Location> {
+    let findings =
+        diagnosis.cause.iter().flat_map(|cause| &cause.proofs).chain(&diagnosis.asides).map(|it| &it.finding);
+    let found = findings.filter(|it| matches!(it, Finding::Panic(_) | Finding::Exit(_))).flat_map(Finding::locations);
+    let crashes = last.nodes.all().filter_map(|(node, _)| node.crash_location.as_ref());
+    let problems = last.problem.iter().chain(last.later.iter().map(|it| &it.1));
+    found.map(|(_, location)| location).chain(crashes).cloned().chain(problems.flat_map(|it| it.locations())).collect()
+}
+
+/// Returns the event for something that the test itself did.
+fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
+    match activity {
+        TestActivity::Line { at, text } => {
+            Event { is_error: log_lines::is_error(&sanitize::text(text)), ..Event::new(*at, "output", text) }
+        }
+        TestActivity::Dropped { at, lines } => {
+            Event::new(*at, "note", format!("[peer] the first {lines} lines of the test are left out"))
+        }
+        TestActivity::Attempts { at, took, location, first, last, failure } => {
+            let which = if first == last { format!("attempt {first}") } else { format!("attempts {first} to {last}") };
+            let result =
+                failure.as_ref().map_or_else(|| "succeeded".to_owned(), |why| format!("failed: {}", labels.apply(why)));
+            let text = format!("`eventually` at {location}, {which} {result}");
+            Event { took: Some(*took), ..Event::new(*at, "eventually", text) }
+        }
+        TestActivity::Connection { at, took, node, port, unanswered } => {
+            let request = unanswered.map(|sent| format!(", with no answer to a request sent at {}", seconds(sent)));
+            let text = format!("a connection to {node} (port {port}){}", request.unwrap_or_default());
+            Event { took: Some(*took), ..Event::new(*at, "connection", text) }
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! All that is known about a failure, as data. [`ranking`](super::ranking) turns it into a cause.
+
+use std::time::Duration;
+
+use peer_base::diag::hang::{Chain, Hang};
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use serde::Serialize;
+
+use super::node_facts::NodeFacts;
+use crate::facts::place::Place;
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Evidence {
+    pub symptom: Symptom,
+    /// The peer exits that the test did not request, oldest first.
+    pub exits: Vec<Exit>,
+    /// The uncaught panics that the failure message does not already show, oldest first.
+    pub panics: Vec<Panic>,
+    pub hang: Hang,
+    pub calls: Vec<Call>,
+    pub facts: NodeFacts,
+    /// The source location at which the test itself was waiting when it timed out.
+    pub place: Option<Place>,
+}
+
+/// How the failure appeared to the test.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Symptom {
+    /// Whether the test waited for something that did not happen in time.
+    pub has_waited: bool,
+    /// Whether the test was repeating a check that returned quickly each time. If so, the test was not waiting for the
+    /// answer to a request.
+    pub is_polling: bool,
+    pub is_barrier: bool,
+    /// Whether the test failed with the error of a call whose function returned an error.
+    pub is_returned: bool,
+    pub is_lost_connection: bool,
+    /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.
+    pub is_explained: bool,
+    /// Whether the failure is a checker's verdict on a history. Its explanation may quote a client's time-out, although
+    /// the test has not waited for anything.
+    pub is_invalid_history: bool,
+    /// The nodes that the failure message mentions.
+    pub nodes: Vec<NodeId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Exit {
+    pub node: NodeId,
+    /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
+    pub what: String,
+    /// The exit status or the signal.
+    pub status: String,
+    pub location: Option<Location>,
+    /// How long before the test's failure the peer exited.
+    pub before: Duration,
+    /// Whether the peer crashed. If false, the peer is a short-lived tool that exited after finishing its work.
+    pub is_crash: bool,
+    /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this is false if a signal
+    /// other than SIGABRT killed the process.
+    pub may_follow_panic: bool,
+    pub relation: Relation,
+}
+
+/// How a peer that went down is related to the test.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Relation {
+    Linked,
+    /// The peer is not linked, but it is the test's only node.
+    Only,
+    /// The peer is not linked, so the test might not be using it.
+    Unlinked,
+    /// The peer is not linked, and a test has expected its exit.
+    Expected,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Panic {
+    pub node: NodeId,
+    /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
+    /// known.
+    pub location: Location,
+    /// The line in the library that panicked, if `location` points to the library's caller.
+    pub raised_at: Option<Location>,
+    /// Whether `location` is in a library only because no backtrace is available to find the calling line in the user's
+    /// code.
+    pub lacks_backtrace: bool,
+    pub message: String,
+    /// How long before the test's failure the panic happened.
+    pub before: Duration,
+    /// The exit status or the signal, if the panic terminated the node.
+    pub status: Option<String>,
+    pub role: Role,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Role {
+    Original,
+    /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.
+    Consequence,
+    /// The panic happened while its thread was unwinding from an earlier panic, so the process aborted.
+    InCleanup,
+    /// The process that panicked has since crashed, and the test continued after that crash.
+    Past,
+}
+
+/// A remote function that a node runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Call {
+    pub node: NodeId,
+    pub function: String,
+    pub place: Place,
+    /// The wait chain of the thread or task that runs the function. Empty if that thread or task was not found.
+    pub chain: Chain,
+    /// Whether a caller is waiting for the result. If false, a cast started the function, which may be a long-running
+    /// server.
+    pub is_awaited: bool,
+    /// Whether the failure message mentions this function.
+    pub is_named: bool,
+}

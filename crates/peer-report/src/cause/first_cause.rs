@@ -1,0 +1,165 @@
+//! Why an attempt failed, as far as the evidence shows. All report formats render this value.
+
+use std::time::Duration;
+
+use peer_base::diag::hang::{Chain, Cycle, End, Missing, Party, Request};
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+
+use super::evidence::{Call, Exit, Panic};
+use super::node_facts::NodeFacts;
+use crate::facts::place::Place;
+
+/// The diagnosis of a failure. A report prints it first, followed by the failure as the test saw it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FirstCause {
+    /// Findings that are defects regardless of what the test did. The first entry is reported as the cause.
+    pub proofs: Vec<Counted>,
+    /// Where the test, or a call or request that it made, was waiting. These findings state facts and assign no blame.
+    pub paths: Vec<Counted>,
+    /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all empty.
+    pub candidates: Vec<Counted>,
+    pub missing: Vec<Missing>,
+    pub facts: NodeFacts,
+}
+
+/// How sure a report is of the cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    Proof,
+    Path,
+    Unknown,
+}
+
+/// One piece of evidence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finding {
+    Exit(Exit),
+    Panic(Panic),
+    /// The node is suspended by a signal such as SIGSTOP.
+    Stopped(NodeId),
+    Cycle(Cycle),
+    /// A wait chain that starts at a suspicious thread or task: one that spins, blocks its runtime, or waits where a
+    /// healthy server rarely waits for long.
+    Chain(Chain),
+    Request(Request),
+    Call(Call),
+    /// The test itself was waiting at this source location.
+    Test(Place),
+}
+
+/// A finding on one node, and the other nodes that have the same finding.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Counted {
+    pub finding: Finding,
+    pub others: Vec<NodeId>,
+}
+
+impl FirstCause {
+    pub fn class(&self) -> Class {
+        match (&self.proofs[..], &self.paths[..]) {
+            ([], []) => Class::Unknown,
+            ([], _) => Class::Path,
+            _ => Class::Proof,
+        }
+    }
+
+    /// The finding that the report begins with.
+    pub fn head(&self) -> Option<&Finding> {
+        self.proofs.first().or(self.paths.first()).map(|it| &it.finding)
+    }
+
+    /// The node that the first finding blames. If that finding is a remote call, the node that runs the called
+    /// function.
+    pub fn node(&self) -> Option<&NodeId> {
+        self.head().filter(|head| !matches!(head, Finding::Request(_)))?.node()
+    }
+
+    /// Whether a node hangs, so that a longer time limit would not help.
+    pub fn is_hang(&self) -> bool {
+        self.head().is_some_and(|head| head.before().is_none())
+    }
+
+    /// The time between the cause and the test's failure. `None` for an ongoing cause, such as a deadlock.
+    pub fn before(&self) -> Option<Duration> {
+        self.head()?.before()
+    }
+}
+
+impl Finding {
+    pub fn node(&self) -> Option<&NodeId> {
+        match self {
+            Self::Exit(Exit { node, .. })
+            | Self::Panic(Panic { node, .. })
+            | Self::Stopped(node)
+            | Self::Request(Request { node, .. })
+            | Self::Call(Call { node, .. }) => Some(node),
+            Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
+            Self::Test(_) => None,
+        }
+    }
+
+    pub fn before(&self) -> Option<Duration> {
+        match self {
+            Self::Exit(Exit { before, .. }) | Self::Panic(Panic { before, .. }) => Some(*before),
+            _ => None,
+        }
+    }
+
+    /// The threads and tasks in the finding's wait chain or cycle, in order.
+    pub fn parties(&self) -> &[Party] {
+        match self {
+            Self::Cycle(cycle) => &cycle.members,
+            Self::Chain(chain) | Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. }) => {
+                &chain.parties
+            }
+            _ => &[],
+        }
+    }
+
+    /// The threads and tasks that the finding lists besides its chain or cycle.
+    fn unordered(&self) -> &[Party] {
+        match self {
+            Self::Cycle(Cycle { waiters: parties, .. })
+            | Self::Chain(Chain { end: End::AnyOf(parties), .. })
+            | Self::Request(Request { chain: Chain { end: End::AnyOf(parties), .. }, .. })
+            | Self::Call(Call { chain: Chain { end: End::AnyOf(parties), .. }, .. }) => &parties[..],
+            _ => &[],
+        }
+    }
+
+    /// Whether the finding includes this thread or task, or an equivalent one.
+    pub(super) fn shows(&self, party: &Party) -> bool {
+        self.parties().iter().chain(self.unordered()).any(|it| it.is_alike(party))
+    }
+
+    /// The finding's source locations, each with its node. The most important location comes first.
+    pub fn sites(&self) -> Vec<(&NodeId, &Location)> {
+        let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));
+        match self {
+            Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
+            Self::Panic(panic) => vec![(&panic.node, &panic.location)],
+            Self::Call(call) => {
+                call.place.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect()
+            }
+            // The end of a request's wait chain is the most informative part, so list it first.
+            Self::Request(_) => of_parties.rev().collect(),
+            _ => of_parties.collect(),
+        }
+    }
+
+    /// All source locations that the text of the finding may show, each with its node unless it is in the test itself.
+    pub fn locations(&self) -> Vec<(Option<&NodeId>, &Location)> {
+        let own: Vec<&Location> = match self {
+            Self::Exit(exit) => exit.location.iter().collect(),
+            Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
+            Self::Call(Call { place, .. }) | Self::Test(place) => place.locations.iter().collect(),
+            _ => Vec::new(),
+        };
+        let mut all: Vec<_> = own.into_iter().map(|location| (self.node(), location)).collect();
+        for Party { node, trace, .. } in self.parties().iter().chain(self.unordered()) {
+            all.extend(trace.frames.iter().filter_map(|frame| Some((Some(node), frame.location.as_ref()?))));
+        }
+        all
+    }
+}

@@ -1,0 +1,276 @@
+//! Sorts the evidence about a failure into three classes. Proofs are definite defects. Paths show where the test was
+//! waiting. Candidates are possible causes. The table in `docs/src/causes.md` lists the same ranking.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use peer_base::diag::hang::{Activity, Chain, Cycle, End, Party, WayOut};
+use peer_base::diag::node_id::NodeId;
+
+use super::evidence::{Evidence, Exit, Panic, Relation, Role};
+use super::first_cause::{Counted, Finding, FirstCause};
+use super::node_facts::NodeFacts;
+
+#[cfg(test)]
+mod tests;
+
+/// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.
+const FATAL_WITHIN: Duration = Duration::from_secs(1);
+
+/// How many findings of each class are listed.
+const LISTED: usize = 3;
+
+/// What a report says about the cause.
+#[derive(Debug, Default)]
+pub struct Diagnosis {
+    pub cause: Option<FirstCause>,
+    /// Findings that may be unrelated to the failure.
+    pub asides: Vec<Counted>,
+}
+
+pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
+    let Evidence { symptom, hang, .. } = evidence;
+    let (mut proofs, mut paths) = (proofs(evidence), paths(evidence));
+    let finished = evidence.exits.iter().find(|exit| exit.relation == Relation::Linked && !exit.is_crash);
+    let is_awaited = |path: &Finding| match path {
+        Finding::Request(_) => !symptom.is_polling,
+        path => !matches!(path, Finding::Test(_)),
+    };
+    let has_request = symptom.has_waited && paths.iter().any(is_awaited);
+    if proofs.is_empty() && !has_request && !symptom.is_returned {
+        // A linked peer that exited without crashing may be a tool that has finished its work. Blame it only if nothing
+        // else explains the failure.
+        proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
+    }
+    // If a path leads to a thread or task that also appears in a proof, show only that path. The other paths may be
+    // unrelated: a request such as a subscription stays unanswered by design.
+    let meets_proof = |path: &Finding| path.parties().iter().any(|party| proofs.iter().any(|proof| proof.shows(party)));
+    let mut unrelated = Vec::new();
+    if let Some(path) = paths.iter().find(|path| meets_proof(path)) {
+        paths = vec![path.clone()];
+    } else if symptom.is_polling {
+        unrelated.extend(paths.extract_if(.., |path| matches!(path, Finding::Request(_))));
+    }
+    let mut proofs = counted(proofs);
+    // After a crash, other findings may be its consequences, so only the crash is listed as a proof.
+    let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
+    let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
+    asides.retain(|aside| !has_crash || aside.finding.before().is_some());
+    asides.extend(counted(unrelated).into_iter().take(if proofs.is_empty() { LISTED } else { 0 }));
+    let shown: Vec<&Finding> = proofs.iter().chain(&asides).map(|it| &it.finding).chain(&paths).collect();
+    let mut candidates = counted(candidates(evidence, &shown));
+    asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));
+    if has_crash || !symptom.has_waited {
+        // After a crash, or if the test did not time out, open requests and candidates are unlikely to be the cause. An
+        // open request may be a subscription, and contention does not explain a wrong result. So list them as possibly
+        // unrelated findings if there is no proof, and omit them otherwise.
+        let requests = paths.drain(..).filter(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
+        let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
+        asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
+    }
+    let mut paths = counted(paths);
+    let is_open = proofs.is_empty() && !symptom.is_explained && !symptom.is_invalid_history;
+    candidates.truncate(if is_open { LISTED } else { 0 });
+    let missing = hang.missing.iter().take(if is_open { LISTED } else { 0 }).cloned().collect();
+    let facts = if is_open { evidence.facts.clone() } else { NodeFacts::default() };
+    paths.truncate(if symptom.is_invalid_history { 0 } else { LISTED });
+    let cause = FirstCause { proofs, paths, candidates, missing, facts };
+    let is_empty =
+        cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_empty() && cause.facts.is_empty();
+    Diagnosis { cause: (!is_empty).then_some(cause), asides }
+}
+
+/// Returns the findings that are defects regardless of what the test saw, in the order of the table in
+/// `docs/src/causes.md`.
+fn proofs(evidence: &Evidence) -> Vec<Finding> {
+    let Evidence { symptom, exits, panics, hang, .. } = evidence;
+    let crashes = exits.iter().filter(|exit| exit.relation == Relation::Linked && exit.is_crash);
+    let mut all: Vec<_> = crashes.map(|exit| of_exit(evidence, exit)).collect();
+    // A suspended node counts only if the test timed out. A test may suspend a node on purpose, to see how the other
+    // nodes react.
+    all.extend(hang.stopped.iter().filter(|_| symptom.has_waited).cloned().map(Finding::Stopped));
+    let mut cycles: Vec<_> = hang.cycles.iter().filter(|cycle| is_deadlock(cycle, symptom.has_waited)).collect();
+    cycles.sort_by_key(|cycle| !cycle.holds_up_request);
+    all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
+    // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of another defect. So
+    // omit a stall whose wait chain leads into a deadlock, and sort a stall that waits for another stall after the
+    // others.
+    let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
+    let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
+    let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
+    stalls.sort_by_key(|chain| chain.parties.iter().filter(|party| is_stall(party)).count());
+    let (awaited, other): (Vec<&Chain>, _) = stalls.into_iter().partition(|chain| is_awaited(evidence, chain));
+    all.extend(awaited.into_iter().cloned().map(Finding::Chain));
+    let has_original = |panic: &Panic| {
+        panics.iter().any(|it| it.role == Role::Original && it.node == panic.node && it.before >= panic.before)
+    };
+    let is_cause = |panic: &&Panic| match panic.role {
+        Role::Original => true,
+        Role::Consequence | Role::InCleanup => !has_original(panic),
+        Role::Past => false,
+    };
+    let survived = panics.iter().filter(is_cause).filter(|panic| !all.iter().any(|it| is_panic(it, panic)));
+    all.extend(survived.cloned().map(Finding::Panic).collect::<Vec<_>>());
+    all.extend(other.into_iter().cloned().map(Finding::Chain));
+    if let Some(exit) = unlinked_exit(evidence) {
+        // The test might not be using the unlinked peer, so rank its exit after the definite findings on the test's own
+        // nodes.
+        let at = all.iter().position(|it| it.node() == Some(&exit.node) || matches!(it, Finding::Chain(_)));
+        all.insert(at.unwrap_or(all.len()), Finding::Exit(exit.clone()));
+    }
+    all
+}
+
+/// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event outside the cycle can
+/// end one of its waits, the program may wait like this by design.
+fn is_deadlock(cycle: &Cycle, has_waited: bool) -> bool {
+    let lasts = match cycle.way_out {
+        None => true,
+        Some(WayOut::Timer) => has_waited,
+        Some(WayOut::Other) => false,
+    };
+    cycle.holds_up_request || lasts && cycle.age.is_none()
+}
+
+/// Rotates a cycle so that it starts on the node that the test sent its request to.
+fn from_named_node(evidence: &Evidence, cycle: &Cycle) -> Cycle {
+    let request = evidence.hang.requests.iter().find(|request| request.chain.end == End::Cycle);
+    let asked = evidence.symptom.nodes.first().or(request.map(|request| &request.node));
+    let mut cycle = cycle.clone();
+    let on_node = |at: usize| Some(&cycle.members[at % cycle.members.len()].node) == asked;
+    let first = (0..cycle.members.len()).find(|at| on_node(*at) && !on_node(at + cycle.members.len() - 1));
+    cycle.members.rotate_left(first.unwrap_or(0));
+    cycle
+}
+
+/// Whether a request or a call is waiting, directly or indirectly, for the node on which `stall` occurs. This compares
+/// nodes rather than tasks, because a blocked runtime never starts a task for the request.
+fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
+    let Some(Party { node, .. }) = stall.parties.first() else { return false };
+    let reaches = |chain: &Chain| {
+        chain.parties.iter().any(|party| party.node == *node)
+            || matches!(&chain.end, End::Unaccepted(it) | End::Unread(it) | End::Unseen(it) if it == node)
+    };
+    evidence.hang.requests.iter().any(|request| request.node == *node || reaches(&request.chain))
+        || evidence.calls.iter().any(|call| call.is_awaited && (call.node == *node || reaches(&call.chain)))
+}
+
+/// Returns the first exit of an unlinked peer, if the failure looks like the loss of a server.
+fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
+    let unexpected = evidence.exits.iter().filter(|exit| matches!(exit.relation, Relation::Only | Relation::Unlinked));
+    let (exit, symptom) = (unexpected.min_by_key(|exit| !exit.is_crash)?, &evidence.symptom);
+    let is_missed = symptom.has_waited || symptom.is_lost_connection || symptom.nodes.contains(&exit.node);
+    (exit.relation == Relation::Only || is_missed).then_some(exit)
+}
+
+/// Returns the finding for an exit: the first of the panics that led to the exit, or else the exit itself.
+fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
+    let own: Vec<&Panic> =
+        evidence.panics.iter().filter(|panic| exit.may_follow_panic && panic.node == exit.node).collect();
+    let is_fatal = |panic: &&Panic| {
+        let is_named = |it| exit.location.as_ref().is_some_and(|named| named.is_same_line(it));
+        let is_near = panic.before.abs_diff(exit.before) <= FATAL_WITHIN;
+        is_near || panic.role == Role::InCleanup || panic.raised_at.iter().chain([&panic.location]).any(is_named)
+    };
+    let Some(fatal) = own.iter().position(is_fatal) else { return Finding::Exit(exit.clone()) };
+    let is_first = |panic: &&&Panic| !matches!(panic.role, Role::Consequence | Role::InCleanup);
+    let first = own[..=fatal].iter().rfind(is_first).unwrap_or(&own[fatal]);
+    Finding::Panic(Panic { status: Some(exit.status.clone()), ..(*first).clone() })
+}
+
+/// Returns what the test was waiting for. The open requests come first, followed by the most relevant remote call. If
+/// the failure message mentions that call, it comes before the requests. If there is no call, the test's own source
+/// location is included instead.
+fn paths(evidence: &Evidence) -> Vec<Finding> {
+    let Evidence { symptom, hang, .. } = evidence;
+    // A cast does not wait for the function that it starts, so the test is normally not waiting for such a function.
+    // Include these functions only if the test failed at a barrier.
+    let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
+    calls.sort_by_key(|call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
+    // Drop a request that has no wait chain if its node is running a remote call. What looks like a request may be just
+    // the connection that carries the call.
+    let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
+    let requests = hang.requests.iter().filter(|it| !it.chain.parties.is_empty() || !is_call(&it.node));
+    let mut all: Vec<Finding> = requests.cloned().map(Finding::Request).collect();
+    if let Some(call) = calls.first() {
+        all.insert(if call.is_named { 0 } else { all.len() }, Finding::Call((*call).clone()));
+    }
+    // The test may not be waiting for any of the requests, because each could be a subscription. So if there is no
+    // call, also list the test's own source location. It comes first, unless the first request was observed at the
+    // client's end of the connection, and not merely inferred from the server's end.
+    if calls.is_empty() {
+        let is_seen = |it: &Finding| matches!(it, Finding::Request(request) if request.waited.is_some());
+        let at = usize::from(all.first().is_some_and(is_seen));
+        all.splice(at..at, evidence.place.clone().map(Finding::Test));
+    }
+    all
+}
+
+/// Returns the threads, tasks and calls that look stuck and are not among the `shown` findings.
+fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
+    let Evidence { hang, calls, .. } = evidence;
+    let mut all: Vec<Finding> = Vec::new();
+    // Put the longest chains first, because they may include the shorter chains.
+    let mut suspects = hang.suspects.clone();
+    suspects.sort_by_key(|chain| Reverse(chain.parties.len()));
+    for finding in hang.cycles.iter().cloned().map(Finding::Cycle).chain(suspects.into_iter().map(Finding::Chain)) {
+        let is_shown = |party| shown.iter().copied().chain(&all).any(|it| it.shows(party));
+        if !finding.parties().first().is_some_and(is_shown) {
+            all.push(finding);
+        }
+    }
+    let others = calls.iter().filter(|call| call.is_awaited).cloned().map(Finding::Call);
+    all.extend(others.filter(|call| !shown.contains(&call)));
+    all
+}
+
+/// Returns the panics, and the exits of unlinked peers, that are not among the `shown` findings. The newest panic comes
+/// first.
+fn events<'a>(evidence: &Evidence, shown: impl Iterator<Item = &'a Counted> + Clone) -> Vec<Finding> {
+    let is_shown = |finding: &Finding| shown.clone().any(|it| is_equal(&it.finding, finding));
+    let panics = evidence.panics.iter().rev().cloned().map(Finding::Panic).filter(|it| !is_shown(it)).take(LISTED);
+    let unlinked = evidence.exits.iter().filter(|exit| exit.relation != Relation::Linked).cloned().map(Finding::Exit);
+    panics.chain(unlinked.filter(|exit| !is_shown(exit))).collect()
+}
+
+/// Merges equal findings. The first one is kept, and the nodes of its duplicates are added to it.
+fn counted(findings: Vec<Finding>) -> Vec<Counted> {
+    let mut all: Vec<Counted> = Vec::new();
+    for finding in findings {
+        let Some(first) = all.iter_mut().find(|it| is_equal(&it.finding, &finding)) else {
+            all.push(Counted { finding, others: Vec::new() });
+            continue;
+        };
+        let members = if let Finding::Cycle(cycle) = &first.finding { &cycle.members[..] } else { &[] };
+        let is_shown = |node| first.finding.node() == Some(node) || members.iter().any(|it| it.node == *node);
+        let node = finding.node().filter(|node| !is_shown(node) && !first.others.contains(node));
+        first.others.extend(node.cloned());
+    }
+    all
+}
+
+/// Whether two findings describe the same thing, possibly on different nodes.
+fn is_equal(a: &Finding, b: &Finding) -> bool {
+    let has_places_of =
+        |a: &Finding, b: &Finding| b.parties().iter().all(|b| a.parties().iter().any(|a| a.trace == b.trace));
+    match (a, b) {
+        (Finding::Exit(a), Finding::Exit(b)) => a.what == b.what,
+        (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
+        (Finding::Stopped(_), Finding::Stopped(_)) => true,
+        (Finding::Call(a), Finding::Call(b)) => (&a.function, &a.place) == (&b.function, &b.place),
+        (Finding::Cycle(_), Finding::Cycle(_)) | (Finding::Chain(_), Finding::Chain(_)) => {
+            has_places_of(a, b) && has_places_of(b, a)
+        }
+        (Finding::Request(_), Finding::Request(_)) => has_places_of(a, b) && has_places_of(b, a),
+        _ => a == b,
+    }
+}
+
+fn is_panic(finding: &Finding, panic: &Panic) -> bool {
+    matches!(finding, Finding::Panic(it) if (&it.node, &it.location) == (&panic.node, &panic.location))
+}
+
+/// Whether the finding is a process exit, or a panic that terminated its process.
+fn is_end(finding: &Finding) -> bool {
+    matches!(finding, Finding::Exit(_) | Finding::Panic(Panic { status: Some(_), .. }))
+}

@@ -1,0 +1,183 @@
+use peer_base::diag::hang::{Hang, Request, WaitKind};
+use peer_base::diag::location::Location;
+use peer_base::diag::trace::{Trace, UserFrame};
+
+use super::super::evidence::{Call, Symptom};
+use super::super::first_cause::Class;
+use super::*;
+
+fn line(line: u32) -> Location {
+    Location { file: "kv.rs".into(), line, column: None }
+}
+
+fn party(node: &str, at: u32, state: Activity) -> Party {
+    let trace = Trace { callee: None, frames: vec![UserFrame { function: String::new(), location: Some(line(at)) }] };
+    Party { node: NodeId::named(node), is_thread: false, trace, state, link: None }
+}
+
+fn chain(node: &str, at: u32, state: Activity) -> Chain {
+    Chain { parties: vec![party(node, at, state)], end: End::Unknown }
+}
+
+fn request(node: &str, chain: Chain) -> Request {
+    Request { node: NodeId::named(node), port: 80, waited: Some(Duration::from_secs(3)), chain, age: None }
+}
+
+fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
+    let members = vec![party(node, at, Activity::Waits(Some(WaitKind::Lock)))];
+    Cycle { members, waiters: Vec::new(), way_out, holds_up_request: false, age: None }
+}
+
+fn panic(node: &str, at: u32, seconds: u64, role: Role) -> Panic {
+    let (node, before, message) = (NodeId::named(node), Duration::from_secs(seconds), String::new());
+    Panic { node, location: line(at), raised_at: None, lacks_backtrace: false, message, before, status: None, role }
+}
+
+fn crash(node: &str, at: u32) -> Exit {
+    Exit {
+        node: NodeId::named(node),
+        what: format!("went down at {at}"),
+        status: "SIGABRT".into(),
+        location: Some(line(at)),
+        before: Duration::ZERO,
+        is_crash: true,
+        may_follow_panic: true,
+        relation: Relation::Linked,
+    }
+}
+
+fn time_out(hang: Hang) -> Evidence {
+    Evidence { symptom: Symptom { has_waited: true, ..Symptom::default() }, hang, ..Evidence::default() }
+}
+
+fn long_poll() -> Hang {
+    Hang { requests: vec![request("a", chain("a", 70, Activity::Waits(Some(WaitKind::Message))))], ..Hang::default() }
+}
+
+/// Returns the class of the cause, and the source line of its leading finding.
+fn head(evidence: &Evidence) -> Option<(Class, u32)> {
+    let cause = rank(evidence).cause?;
+    Some((cause.class(), cause.head().and_then(|head| Some(head.sites().first()?.1.line)).unwrap_or(0)))
+}
+
+#[test]
+fn the_first_row_of_the_table_that_applies_is_the_cause() {
+    let mut evidence = time_out(long_poll());
+    evidence.exits = vec![crash("b", 10), Exit { is_crash: false, ..crash("tool", 80) }];
+    evidence.hang.stopped = vec![NodeId::named("c")];
+    evidence.hang.cycles = vec![cycle("d", 30, None)];
+    evidence.hang.stalls = vec![chain("e", 60, Activity::Spins), chain("a", 40, Activity::BlocksRuntime)];
+    evidence.panics = vec![panic("f", 50, 60, Role::Original)];
+    evidence.hang.suspects = vec![chain("g", 90, Activity::Waits(Some(WaitKind::FullChannel)))];
+    type Remove = fn(&mut Evidence);
+    let rows: [((Class, u32), Remove); 9] = [
+        ((Class::Proof, 10), |it| _ = it.exits.remove(0)),
+        ((Class::Proof, 0), |it| it.hang.stopped.clear()),
+        ((Class::Proof, 30), |it| it.hang.cycles.clear()),
+        ((Class::Proof, 40), |it| _ = it.hang.stalls.pop()),
+        ((Class::Proof, 50), |it| it.panics.clear()),
+        ((Class::Proof, 60), |it| it.hang.stalls.clear()),
+        ((Class::Path, 70), |it| it.hang.requests.clear()),
+        ((Class::Proof, 80), |it| it.exits.clear()),
+        ((Class::Unknown, 0), |it| it.hang.suspects.clear()),
+    ];
+    for (expected, remove) in rows {
+        assert_eq!(head(&evidence), Some(expected));
+        remove(&mut evidence);
+    }
+    assert_eq!(head(&evidence), None);
+}
+
+#[test]
+fn a_proof_needs_no_time_out_and_a_path_does() {
+    let of = |hang| head(&Evidence { hang, ..Evidence::default() });
+    assert_eq!(of(Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
+    assert_eq!(of(Hang { cycles: vec![cycle("b", 2, None)], ..long_poll() }), Some((Class::Proof, 2)));
+    assert_eq!(of(long_poll()), None);
+    assert_eq!(rank(&Evidence { hang: long_poll(), ..Evidence::default() }).asides.len(), 1);
+}
+
+#[test]
+fn a_test_that_polls_waits_for_no_request() {
+    let mut evidence = time_out(long_poll());
+    evidence.symptom.is_polling = true;
+    assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
+    evidence.exits = vec![Exit { is_crash: false, ..crash("tool", 80) }];
+    assert_eq!(head(&evidence), Some((Class::Proof, 80)));
+}
+
+#[test]
+fn an_open_request_does_not_hide_where_the_test_waits() {
+    let paths = rank(&Evidence { place: Some("at t.rs:3".into()), ..time_out(long_poll()) }).cause.unwrap().paths;
+    let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
+    assert!(matches!(paths[..], [Finding::Request(_), Finding::Test(_)]), "{paths:?}");
+}
+
+#[test]
+fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
+    let class = |cycle, has_waited| {
+        let symptom = Symptom { has_waited, ..Symptom::default() };
+        head(&Evidence { symptom, ..time_out(Hang { cycles: vec![cycle], ..Hang::default() }) }).map(|(class, _)| class)
+    };
+    let (timed, other) = (cycle("a", 1, Some(WayOut::Timer)), cycle("a", 1, Some(WayOut::Other)));
+    assert_eq!([class(timed.clone(), false), class(timed, true)], [None, Some(Class::Proof)]);
+    assert_eq!(class(other.clone(), true), Some(Class::Unknown));
+    assert_eq!(class(Cycle { holds_up_request: true, ..other }, false), Some(Class::Proof));
+    assert_eq!(class(Cycle { age: Some(Duration::ZERO), ..cycle("a", 1, None) }, true), Some(Class::Unknown));
+}
+
+#[test]
+fn equal_findings_are_counted() {
+    let panics = ["a", "b", "a", "c"].map(|node| panic(node, 1, 2, Role::Original)).to_vec();
+    let Diagnosis { cause, asides } = rank(&Evidence { panics, ..Evidence::default() });
+    let proofs = cause.unwrap().proofs;
+    assert_eq!((proofs.len(), &proofs[0].others[..], asides.len()), (1, &["b", "c"].map(NodeId::named)[..], 0));
+}
+
+#[test]
+fn a_double_panic_is_the_first_one_however_long_the_abort_takes() {
+    let panics =
+        vec![panic("a", 1, 90, Role::Original), panic("a", 2, 9, Role::Original), panic("a", 3, 8, Role::InCleanup)];
+    assert_eq!(head(&Evidence { panics, exits: vec![crash("a", 4)], ..Evidence::default() }), Some((Class::Proof, 2)));
+}
+
+#[test]
+fn a_crash_does_not_follow_from_an_old_panic() {
+    let evidence = Evidence {
+        panics: vec![panic("a", 1, 9, Role::Original)],
+        exits: vec![crash("a", 4)],
+        ..time_out(long_poll())
+    };
+    assert_eq!(head(&evidence), Some((Class::Proof, 4)));
+    assert!(rank(&evidence).cause.unwrap().paths.is_empty() && rank(&evidence).asides.len() == 1);
+}
+
+#[test]
+fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
+    let of = |panics: &[Panic]| rank(&Evidence { panics: panics.to_vec(), ..Evidence::default() });
+    let poisoned = of(&[panic("a", 1, 9, Role::Original), panic("a", 2, 0, Role::Consequence)]);
+    assert_eq!((poisoned.cause.unwrap().proofs.len(), poisoned.asides.len()), (1, 1));
+    assert!(of(&[panic("a", 2, 0, Role::Consequence)]).cause.is_some());
+    assert!(of(&[panic("a", 1, 0, Role::Past)]).cause.is_none());
+}
+
+#[test]
+fn a_cast_is_a_path_only_at_a_barrier() {
+    let (node, function, place, chain) = (NodeId::named("a"), "serve".to_owned(), String::new(), Chain::default());
+    let cast = Call { node, function, place, location: Some(line(5)), chain, is_awaited: false, is_named: false };
+    let mut evidence = Evidence { calls: vec![cast], ..time_out(Hang::default()) };
+    assert_eq!(head(&evidence), None);
+    evidence.symptom.is_barrier = true;
+    assert_eq!(head(&evidence), Some((Class::Path, 5)));
+}
+
+#[test]
+fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
+    let mut evidence =
+        Evidence { exits: vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }], ..Evidence::default() };
+    assert_eq!((head(&evidence), rank(&evidence).asides.len()), (None, 1));
+    evidence.symptom.is_lost_connection = true;
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
+    evidence.panics = vec![panic("a", 2, 0, Role::Original)];
+    assert_eq!(head(&evidence), Some((Class::Proof, 2)));
+}

@@ -1,0 +1,11 @@
+//! The facts in a report, which the other crates record where they happen.
+
+pub mod description;
+pub mod files;
+pub mod labels;
+pub mod leak;
+pub mod limits;
+pub mod line;
+pub mod place;
+pub mod replay;
+pub mod timeline;

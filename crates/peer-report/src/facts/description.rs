@@ -1,0 +1,79 @@
+//! A peer as a report shows it.
+
+use std::fmt;
+
+use peer_base::diag::location::Location;
+use peer_base::diag::node_id::NodeId;
+use serde::Serialize;
+
+use super::timeline::Activity;
+use crate::facts::limits::Limits;
+
+/// A peer as it was when its test ended.
+#[derive(Clone, Debug, Serialize)]
+pub struct Description {
+    pub id: NodeId,
+    /// The full name, `name@host`.
+    pub node: String,
+    /// The process id, and the host if it is another machine.
+    pub process: String,
+    /// The state of the peer at the time of the snapshot, and whether the peer was paused.
+    pub state: String,
+    pub is_running: bool,
+    /// Why the peer crashed, if it did.
+    pub crash: Option<String>,
+    /// The source location that `crash` names.
+    pub crash_location: Option<Location>,
+    /// The source locations of the stack in `crash_details`.
+    pub crash_frames: Vec<Location>,
+    /// Details that appear only in a crash dump: the peer's memory, and the stack of the thread that crashed.
+    pub crash_details: String,
+    pub calls: Vec<String>,
+    /// The last remote function that returned an `Err`, and how long ago it returned.
+    pub last_err: Option<String>,
+    /// The barriers at which the peer was waiting, and for how long.
+    pub barriers: Vec<String>,
+    pub command_line: String,
+    /// The options that are not the defaults; `{}` if there are none.
+    pub options: String,
+    /// A hint on how to reach the peer, if its host has its own network.
+    pub network: Option<String>,
+    pub output: String,
+    /// What the peer did during the attempt. Like the next two fields, it is collected only for a bundle.
+    pub activities: Vec<Activity>,
+    /// The peer's resource usage and limits at the time of the failure.
+    pub limits: Option<Limits>,
+    /// Whether the peer runs an older release or an installed program, whose source paths do not refer to this workspace.
+    pub is_foreign: bool,
+}
+
+impl Description {
+    /// Returns the peer's full name, preceded by its label if it has one.
+    pub fn title(&self) -> String {
+        self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
+    }
+
+    /// Returns the description without the peer's output. For a running peer, the command line is omitted too.
+    pub fn head(&self) -> String {
+        let Self { process, state, command_line, options, calls, last_err, barriers, .. } = self;
+        let barriers = barriers.iter().map(|barrier| format!("  at barrier:   {barrier}\n"));
+        let calls = calls.iter().map(|call| format!("  in call:      {call}\n"));
+        let last_err = last_err.iter().map(|call| format!("  last `Err`:   {call}\n"));
+        let doing: String = barriers.chain(calls).chain(last_err).collect();
+        let options = if options == "{}" { String::new() } else { format!("  options:      {options}\n") };
+        let command = if self.is_running { String::new() } else { format!("  command line: {command_line}\n") };
+        let network = self.network.as_ref().map(|hint| format!("  network:      {hint}\n")).unwrap_or_default();
+        format!("{} ({process}): {state}\n{doing}{command}{options}{network}", self.title())
+    }
+}
+
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.head())?;
+        if self.output.is_empty() {
+            return Ok(());
+        }
+        f.write_str("  last output:\n")?;
+        self.output.lines().try_for_each(|line| writeln!(f, "    | {line}"))
+    }
+}

@@ -1,0 +1,41 @@
+//! A line of a test's output.
+
+use std::fmt;
+use std::time::Duration;
+
+use serde::Serialize;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Line {
+    /// The time of the line, relative to the start of its scope.
+    pub at: Duration,
+    /// The name of the node, or an empty string if the line belongs to no node.
+    pub node: String,
+    pub text: String,
+    /// Whether the line was already displayed live, so that a report need not repeat it.
+    pub is_shown: bool,
+    pub kind: LineKind,
+}
+
+/// Who wrote a line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum LineKind {
+    /// Output of a peer, or part of a panic message from the test.
+    Output,
+    /// A note written by this crate.
+    Note,
+    /// A note written by this crate about a fault that the test injected.
+    Fault,
+}
+
+impl Line {
+    pub fn bytes(&self) -> usize {
+        self.node.len() + " | ".len() + self.text.len()
+    }
+}
+
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.node.is_empty() { f.write_str(&self.text) } else { write!(f, "{} | {}", self.node, self.text) }
+    }
+}

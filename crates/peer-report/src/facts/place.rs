@@ -1,0 +1,41 @@
+//! Where a test or a remote function waits.
+
+use peer_base::diag::location::Location;
+use peer_base::diag::trace::Trace;
+use serde::Serialize;
+
+use crate::foreign::places;
+
+/// A line of the user's code, and its callers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Place {
+    /// Describes the innermost line: ``at src/kv.rs:7:5 in `Mutex::lock` ``.
+    pub innermost: String,
+    /// `innermost`, and a further line for each caller.
+    pub path: String,
+    pub location: Option<Location>,
+    /// All source locations in `path`.
+    pub locations: Vec<Location>,
+}
+
+/// A remote function that a node is running.
+#[derive(Clone, Debug, Serialize)]
+pub struct RunningFunction {
+    pub node: String,
+    pub function: String,
+    pub place: Place,
+}
+
+impl Place {
+    pub fn of(trace: &Trace) -> Self {
+        let locations = trace.frames.iter().filter_map(|frame| frame.location.clone()).collect();
+        Self { innermost: trace.place(), path: trace.path(), location: trace.location().cloned(), locations }
+    }
+
+    /// Decodes a node's reply. Version 1 of the node protocol has a place as text, and so has Erlang.
+    pub fn of_reply(path: String) -> Self {
+        let innermost = path.lines().next().unwrap_or_default().to_owned();
+        let location = places::all(&innermost).next();
+        Self { innermost, location, locations: places::all(&path).collect(), path }
+    }
+}

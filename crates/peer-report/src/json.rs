@@ -1,0 +1,4 @@
+//! Writes reports as JSON.
+
+pub mod object;
+pub mod result_json;

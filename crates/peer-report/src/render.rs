@@ -1,0 +1,11 @@
+//! Renders reports as text.
+
+mod cause;
+mod facts;
+pub(crate) mod findings;
+pub mod nodes;
+pub mod palette;
+pub mod result;
+pub mod short_names;
+pub mod stacks;
+mod waits;

@@ -1,0 +1,161 @@
+//! Renders the first cause of a failure, and each kind of finding.
+
+use std::fmt::Write;
+
+use peer_base::diag::hang::{Chain, End, Missing, Request};
+use peer_base::util::timeouts::tenths;
+
+use super::facts::{self, more_nodes};
+use super::waits;
+use crate::cause::evidence::{Call, Panic};
+use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
+
+const UNKNOWN: &str = "the cause is unknown";
+
+/// Renders the first cause as the block of text that opens a report.
+pub(crate) fn block(cause: &FirstCause) -> String {
+    let mut parts = Vec::new();
+    for (at, proof) in cause.proofs.iter().enumerate() {
+        parts.push(format!("{}{}", if at == 0 { "" } else { "also, " }, counted(proof, !is_one_event(cause))));
+    }
+    for path in &cause.paths {
+        // If the request or call is waiting at a point that a proof already shows, do not repeat the source lines.
+        let is_shown = |party| cause.proofs.iter().flat_map(|it| it.finding.parties()).any(|it| it.is_alike(party));
+        parts.push(match (&path.finding, path.finding.parties()) {
+            (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
+            (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
+            _ => counted(path, false),
+        });
+    }
+    let facts: Vec<String> = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).collect();
+    let candidates = cause.candidates.iter().map(|candidate| counted(candidate, true));
+    let mut sections = [("facts about the nodes", facts), ("candidates", candidates.collect())]
+        .into_iter()
+        .filter(|(_, all)| !all.is_empty());
+    let section = |(title, all): (&str, Vec<String>)| format!("{title}:\n{}", indent(&all.join("\n")));
+    // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
+    // because a reader could mistake that request for the cause. A finding that only gives the source location of a
+    // call or of the test needs no such warning.
+    if matches!(cause.head(), None | Some(Finding::Request(_))) {
+        parts.push(match sections.next() {
+            Some(first) => format!("{UNKNOWN}; {}", section(first)),
+            None => format!("{UNKNOWN}: a healthy server can wait like this, too"),
+        });
+    }
+    parts.extend(sections.map(section));
+    parts.join("\n")
+}
+
+/// Whether the cause is a single exit or panic, so that the report can say how much later the test failed.
+pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
+    cause.before().is_some() && cause.proofs.len() == 1 && cause.paths.is_empty()
+}
+
+/// Renders the cause in one line. Returns `None` if there is no finding to show.
+pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
+    if cause.class() != Class::Proof && cause.facts.has_exhausted().is_some() {
+        return facts::lines(&cause.facts).into_iter().next();
+    }
+    let line = match cause.head()? {
+        Finding::Request(Request { node, chain: Chain { parties, end: End::Unaccepted(_) }, .. })
+            if parties.is_empty() =>
+        {
+            format!("{node} did not accept the connection of a request")
+        }
+        Finding::Cycle(cycle) => waits::cycle_in_one_line(cycle),
+        Finding::Request(Request { node, chain, .. }) => match chain.parties.last() {
+            Some(last) if last.node == *node => format!("a request to {node} waited {}", last.trace.place()),
+            Some(last) => format!("a request to {node} waited on {} {}", last.node, last.trace.place()),
+            None => format!("a request to {node} got no answer"),
+        },
+        head => text(head, false).lines().take(1).collect(),
+    };
+    Some(match cause.proofs.first().map(|proof| &proof.others[..]) {
+        Some(others @ [_, ..]) => format!("{line} (and {})", more_nodes(others)),
+        _ if cause.class() == Class::Path && matches!(cause.head(), Some(Finding::Request(_))) => {
+            format!("{UNKNOWN}; {line}")
+        }
+        _ => line,
+    })
+}
+
+/// Renders a finding that may be unrelated to the failure, for the report's comments.
+pub(crate) fn aside(aside: &Counted) -> String {
+    match aside.finding {
+        Finding::Panic(_) => counted(aside, true),
+        _ => format!("perhaps unrelated: {}", counted(aside, false)),
+    }
+}
+
+fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
+    let mut text = text(finding, with_time);
+    if !others.is_empty() {
+        let lead = if matches!(finding, Finding::Request(_)) { "equal requests went to" } else { "and" };
+        let _ = write!(text, "\n  {lead} {}: {}", more_nodes(others), waits::list(others));
+    }
+    text
+}
+
+fn text(finding: &Finding, with_time: bool) -> String {
+    let before = finding.before().filter(|_| with_time);
+    let when = before.map(|before| format!(" ({} before the failure)", tenths(before))).unwrap_or_default();
+    match finding {
+        Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
+        Finding::Panic(it) => panic(it, &when),
+        Finding::Stopped(node) => format!("{node} is suspended: a signal such as SIGSTOP has stopped it"),
+        Finding::Cycle(cycle) => waits::cycle(cycle),
+        Finding::Chain(chain) => waits::chain(chain),
+        Finding::Request(request) => match (waits::steps(&request.chain, 0), request.age) {
+            (steps, _) if steps.is_empty() => unanswered(request),
+            (steps, Some(age)) => {
+                format!(
+                    "{}; this was the request's chain of waits {} before the failure:{steps}",
+                    unanswered(request),
+                    tenths(age)
+                )
+            }
+            (steps, None) => format!("{}:{steps}", unanswered(request)),
+        },
+        Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
+        Finding::Test(place) => format!("the test was still waiting {}", place.path),
+    }
+}
+
+fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, .. }: &Panic, when: &str) -> String {
+    let status = status.as_ref().map(|status| format!(" ({status})")).unwrap_or_default();
+    let line = format!("{node} panicked at {location}: {message}{status}{when}");
+    match raised_at {
+        Some(library) => format!("{line}\n  raised at {library}"),
+        None if *lacks_backtrace => format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
+        None => line,
+    }
+}
+
+fn unanswered(Request { node, port, waited, .. }: &Request) -> String {
+    match waited {
+        Some(waited) => format!("a request to {node} (port {port}) had no answer for {}", tenths(*waited)),
+        None => format!("a client of {node} (port {port}) may not have received an answer"),
+    }
+}
+
+fn runs(Call { node, function, place, .. }: &Call) -> String {
+    format!("{node} still runs `{function}`, {}", place.path)
+}
+
+fn missing(Missing { node, counts: [own, usual], example }: &Missing) -> String {
+    // Describe the task by its outermost named function, preferring one other than `main`. If the task is a closure or
+    // an async block, the function that it calls describes it better than the function that spawned it.
+    let mut frames = example.trace.frames.iter().rev().filter(|frame| !frame.function.is_empty());
+    let function = frames.clone().find(|it| it.function != "main").or(frames.next());
+    let function = function.map(|it| format!(" in `{}`", it.function)).unwrap_or_default();
+    let (kind, place) = (example.kind(), example.trace.place());
+    let has = match own {
+        0 => format!("lacks a {kind}{function} that all other nodes have"),
+        _ => format!("has only {own} of the {usual} {kind}s{function} that every other node has"),
+    };
+    format!("{node} {has}: either that work has ended, or the node has another role; on {} it is {place}", example.node)
+}
+
+fn indent(text: &str) -> String {
+    format!("  {}", text.replace('\n', "\n  "))
+}

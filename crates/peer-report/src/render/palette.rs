@@ -1,0 +1,80 @@
+//! The colors of reports.
+
+use std::borrow::Cow;
+use std::fmt::Display;
+
+use anstyle::{AnsiColor, Style};
+use peer_base::util::sanitize;
+
+use crate::verdict::Verdict;
+
+/// The colors that are assigned to nodes in rotation. No other text uses these colors.
+const NODES: [AnsiColor; 6] = [
+    AnsiColor::Cyan,
+    AnsiColor::Magenta,
+    AnsiColor::Blue,
+    AnsiColor::BrightCyan,
+    AnsiColor::BrightMagenta,
+    AnsiColor::BrightBlue,
+];
+
+/// Whether text is colored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Palette {
+    #[default]
+    Plain,
+    Colored,
+}
+
+impl Palette {
+    pub fn colored_if(colored: bool) -> Self {
+        if colored { Self::Colored } else { Self::Plain }
+    }
+
+    /// Makes text safe to print on a terminal. `Colored` preserves the color codes in the text.
+    pub fn sanitize(self, text: &str) -> Cow<'_, str> {
+        match self {
+            Self::Plain => sanitize::text(text),
+            Self::Colored => sanitize::colored(text),
+        }
+    }
+
+    pub fn dim(self, text: impl Display) -> String {
+        self.paint(Style::new().dimmed(), text)
+    }
+
+    pub fn bad(self, text: impl Display) -> String {
+        self.paint(AnsiColor::Red.on_default(), text)
+    }
+
+    /// Paints text in the color of the node with this number.
+    pub fn node(self, number: usize, text: impl Display) -> String {
+        self.paint(NODES[number % NODES.len()].on_default(), text)
+    }
+
+    fn paint(self, style: Style, text: impl Display) -> String {
+        match self {
+            Self::Plain => text.to_string(),
+            Self::Colored => format!("{style}{text}{style:#}"),
+        }
+    }
+
+    pub fn bold(self, text: impl Display) -> String {
+        self.paint(Style::new().bold(), text)
+    }
+
+    pub fn good(self, text: impl Display) -> String {
+        self.paint(AnsiColor::Green.on_default(), text)
+    }
+
+    /// Paints text in the color of a verdict.
+    pub fn verdict(self, verdict: &Verdict, text: impl Display) -> String {
+        match verdict {
+            Verdict::Passed => self.good(text),
+            Verdict::Flaky { .. } | Verdict::Ignored(_) | Verdict::Skipped(_) => {
+                self.paint(AnsiColor::Yellow.on_default(), text)
+            }
+            _ => self.bad(text),
+        }
+    }
+}

@@ -1,0 +1,110 @@
+use peer_base::diag::node_id::NodeId;
+
+use super::*;
+use crate::bundle_texts::{self, Run};
+use crate::cause::evidence::{Panic, Role, Symptom};
+use crate::facts::line::LineKind;
+use crate::facts::place::Place;
+use crate::json::result_json;
+use crate::render::result::Rendered;
+
+fn at(line: u32) -> Location {
+    Location { file: "src/kv.rs".to_owned(), line, column: Some(5) }
+}
+
+fn line(node: &str, text: &str) -> Line {
+    Line { at: Duration::ZERO, node: node.to_owned(), text: text.to_owned(), is_shown: false, kind: LineKind::Output }
+}
+
+/// A plain test that failed a second after its node `a` had panicked.
+fn failed() -> Report {
+    let panic = Panic {
+        node: NodeId::named("a"),
+        location: at(7),
+        raised_at: None,
+        lacks_backtrace: false,
+        message: "no leader".to_owned(),
+        before: Duration::from_secs(1),
+        status: None,
+        role: Role::Original,
+    };
+    let attempt = Attempt {
+        problem: Some(Problem::error("refused at tests/it.rs:3:9")),
+        evidence: Some(Evidence { panics: vec![panic], ..Evidence::default() }),
+        output: vec![
+            line("a", "thread 'main' panicked at src/kv.rs:7:5:"),
+            line("a", "thread 'b' panicked at src/kv.rs:8:5:"),
+        ],
+        ..Attempt::default()
+    };
+    let (name, attempts) = ("elects".to_owned(), vec![attempt]);
+    Report {
+        name,
+        unit: Unit::PlainTest,
+        verdict: Verdict::Failed,
+        attempts,
+        attempt: 1,
+        round: 1,
+        rounds: 1,
+        hooks: Vec::new(),
+        rerun: None,
+    }
+}
+
+#[test]
+fn every_format_is_made_from_the_report_alone() {
+    let (report, cause) = (failed(), "`a` panicked at src/kv.rs:7:5: no leader");
+    let result = Rendered::of(&report);
+    assert_eq!(result.headline, format!("{cause}; 1.000s later, test `elects` failed: refused at tests/it.rs:3:9"));
+    assert!(result_json::result(&result).line().contains(cause));
+    let run = Run { executable: "it".to_owned(), is_retried: false, nextest_attempt: None };
+    let texts = bundle_texts::of(&report, &run);
+    let names: Vec<_> = texts.iter().filter(|(_, text)| text.contains(cause)).map(|(name, _)| name).collect();
+    assert_eq!(names, ["report.txt", "summary.json", "timeline.jsonl", "index.html"]);
+    let kind = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["kind"].clone();
+    assert_eq!(texts[2].1.lines().map(kind).collect::<Vec<_>>(), ["panic", "output", "failure"]);
+}
+
+#[test]
+fn a_report_is_serializable_with_typed_locations() {
+    let value = serde_json::to_value(failed()).unwrap();
+    assert_eq!(value["attempts"][0]["evidence"]["panics"][0]["location"]["line"], 7);
+}
+
+#[test]
+fn the_locations_of_the_cause_come_first() {
+    let locations: Vec<_> = failed().locations().iter().map(Location::to_string).collect();
+    assert_eq!(locations, ["src/kv.rs:7:5", "tests/it.rs:3:9"]);
+}
+
+#[test]
+fn an_invalid_history_is_not_explained_by_a_wait() {
+    let (symptom, place) =
+        (Symptom { has_waited: true, ..Symptom::default() }, Place::of_reply("at src/kv.rs:7:5".to_owned()));
+    let mut attempt = Attempt {
+        evidence: Some(Evidence { symptom, place: Some(place), ..Evidence::default() }),
+        ..Attempt::default()
+    };
+    assert_eq!(attempt.diagnosis().cause.map(|cause| cause.class()), Some(Class::Path));
+    attempt.evidence.as_mut().unwrap().symptom.is_invalid_history = true;
+    assert_eq!(attempt.diagnosis().cause, None);
+}
+
+#[test]
+fn a_block_that_the_message_repeats_is_dropped() {
+    let output = [
+        ("a", "stack:"),
+        ("a", "  0: f"),
+        ("b", "  0: f"),
+        ("a", "  1: g"),
+        ("a", "other:"),
+        ("a", "  0: f"),
+        ("a", "  1: h"),
+    ];
+    let output = output.map(|(node, text)| line(node, text)).into();
+    let mut attempt =
+        Attempt { problem: Some(Problem::error("failed\n    0: f\n    1: g")), output, ..Attempt::default() };
+    attempt.drop_repeated_output();
+    let kept: Vec<_> = attempt.output.iter().map(Line::to_string).collect();
+    assert_eq!(kept, ["b |   0: f", "a | other:", "a |   0: f", "a |   1: h"]);
+}
