@@ -9,10 +9,6 @@ mod remote;
 pub(crate) use remote::{AsyncCallResult, CallResult, EncodedCall};
 pub use remote::{RemoteFn, answer, answer_async, assert_returnable, assert_sendable};
 
-/// In the text of [`Refusal::Undef`], this separator precedes the list of similar functions. Do not change it: nodes
-/// built with earlier releases use it too.
-const SIMILAR: &str = "; similar: ";
-
 /// Every `#[remote]` function that is linked into this executable.
 #[linkme::distributed_slice]
 pub static REMOTE_FUNCTIONS: [RemoteFunction];
@@ -140,10 +136,5 @@ fn similar(wanted: &Function<'_>) -> String {
         .filter(|(f, _)| f.name == *name)
         .map(|(f, _)| format!("`{}::{}`", f.module, f.name))
         .collect();
-    if others.is_empty() { String::new() } else { format!("{SIMILAR}{}", others.join(", ")) }
-}
-
-/// Whether the text of [`Refusal::Undef`] lists functions of the same name in other modules.
-pub fn lists_similar(text: &str) -> bool {
-    text.contains(SIMILAR)
+    if others.is_empty() { String::new() } else { format!("; similar: {}", others.join(", ")) }
 }

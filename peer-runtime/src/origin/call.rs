@@ -12,7 +12,6 @@ use peer_base::util::buffers;
 use peer_base::util::timeouts::{CALL, Deadline};
 use peer_node::api::codec;
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_node::protocol::registry;
 use peer_node::protocol::wire::message::Refusal;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
@@ -26,6 +25,8 @@ use crate::api::observation::Observation;
 use crate::util::cargo;
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
+const UNDEF: &str = "check the names of the module and the function; the function needs `#[remote]`, and the node's \
+                     executable must link its crate, for example with `use mydb as _;`";
 const PAUSED: &str = "the node is paused; call `resume()`";
 const STALLED: &str = "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
 
@@ -161,8 +162,7 @@ impl UntypedCall {
                 if refusal == Refusal::Undef {
                     let outdated =
                         cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
-                    let hint = undef_hint(&self.name.function, &text);
-                    self.error(kind, text + &outdated.unwrap_or_default()).hint(hint)
+                    self.error(kind, text + &outdated.unwrap_or_default()).hint(UNDEF)
                 } else {
                     self.error(kind, text)
                 }
@@ -221,17 +221,5 @@ impl<R> fmt::Debug for Call<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let UntypedCall { name, timeout, .. } = &self.call;
         f.debug_struct("Call").field("function", &name.function).field("timeout", timeout).finish_non_exhaustive()
-    }
-}
-
-/// Returns the hint for a call to a function that the node does not have. `answer` is the node's error text.
-fn undef_hint(function: &str, answer: &str) -> &'static str {
-    if function.contains("{{closure}}") {
-        "a node cannot run a closure: call a `#[remote]` function"
-    } else if registry::lists_similar(answer) {
-        "correct the name of the module"
-    } else {
-        "put `#[remote]` on the function, and make sure that the node's executable links the function's crate, for \
-         example with `use mydb as _;`"
     }
 }
