@@ -43,7 +43,6 @@ pub(crate) use handler::{Handler, InHandler, in_handler};
 use names::Lines;
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::hang::Hang;
-use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
@@ -201,9 +200,9 @@ pub fn describe(crash: &Sample) -> CrashReport {
     let mut text = format!("  memory:       {}, at most {}\n", status("VmRSS"), status("VmHWM"));
     text += &format!("  threads:      {}\n  stack of the thread that ended it:\n", status("Threads"));
     text.extend(frames.iter().map(StackFrame::listed));
-    let all = frames.iter().filter_map(|frame| Location::parse(frame.location.as_ref()?)).collect();
+    let all = frames.iter().filter_map(|frame| frame.location.clone()).collect();
     let frames = if crash.has_overflowed() { place::recursion(&frames) } else { &frames };
-    let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| Location::parse(it.location.as_ref()?));
+    let location = frames.iter().find(|frame| frame.is_of_user()).and_then(|it| it.location.clone());
     CrashReport { place: place::place(frames), details: text, is_overflow: false, location, frames: all }
 }
 

@@ -194,9 +194,7 @@ impl Report {
             all.extend(node.crash_location.iter().chain(&node.crash_frames).cloned());
         }
         let stacks = last.bundle.stacks.iter().filter(|node| !is_foreign(&node.node)).flat_map(|node| &node.stacks);
-        all.extend(
-            stacks.flat_map(|stack| &stack.frames).filter_map(|frame| Location::parse(frame.location.as_ref()?)),
-        );
+        all.extend(stacks.flat_map(|stack| &stack.frames).filter_map(|frame| frame.location.clone()));
         all
     }
 }

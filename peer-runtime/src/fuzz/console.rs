@@ -75,7 +75,7 @@ fn check_tail(text: &[u8], keeps: usize, mut cuts: Cuts, count: usize) {
 /// Checks that the panic parsers return only substrings of their input.
 fn check_panics(text: &str) {
     assert!(Listed::parse(text, std::time::UNIX_EPOCH).is_none_or(|panic| text.contains(panic.location)));
-    assert!(users_location(text, "").is_none_or(|location| text.contains(&location)));
+    assert!(users_location(text, "").is_none_or(|location| text.contains(&location.file)));
 }
 
 /// Checks that the reports of crashes do not depend on how the output is cut into pieces.

@@ -1,6 +1,7 @@
 //! Reads the backtraces that Rust's standard library prints.
 
 use crate::diag::libraries::{libtest, tokio};
+use crate::diag::location::Location;
 use crate::diag::own_code;
 use crate::diag::stack_frame::StackFrame;
 
@@ -13,7 +14,9 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
     for line in backtrace.lines().map(str::trim) {
         match (line.strip_prefix("at "), frames.last_mut()) {
             (Some(location), Some(frame)) => {
-                *frame = StackFrame::at(frame.function.clone(), location.trim_start_matches("./"), root)
+                if let Some(location) = Location::parse(location.trim_start_matches("./")) {
+                    *frame = StackFrame::at(frame.function.clone(), location, root);
+                }
             }
             _ => {
                 let function = line.split_once(": ").map_or(line, |(_, function)| function).to_owned();
@@ -25,7 +28,7 @@ pub fn parse(backtrace: &str, root: &str) -> Vec<StackFrame> {
 }
 
 /// The source location of the innermost user frame in a printed backtrace, ignoring the frames of any panic hook.
-pub fn users_location(backtrace: &str, root: &str) -> Option<String> {
+pub fn users_location(backtrace: &str, root: &str) -> Option<Location> {
     let frames = parse(backtrace, root);
     let hook = frames.iter().position(|frame| frame.function.contains("rust_begin_unwind")).unwrap_or(0);
     frames.into_iter().skip(hook).find(StackFrame::is_of_user)?.location

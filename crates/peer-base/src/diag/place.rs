@@ -1,6 +1,5 @@
 //! Finds the source location of user code in a stack.
 
-use crate::diag::location::Location;
 use crate::diag::stack_frame::StackFrame;
 use crate::diag::trace::{Trace, UserFrame};
 
@@ -23,7 +22,7 @@ pub fn trace(frames: &[StackFrame]) -> Option<Trace> {
         Some(short_name(&frame.function))
             .filter(|name| !["", "poll"].contains(&name.as_str()) && !name.starts_with('{'))
     };
-    let of_user = |frame: &StackFrame| match frame.location.as_deref().and_then(Location::parse) {
+    let of_user = |frame: &StackFrame| match frame.location.clone() {
         None => UserFrame { function: frame.function.clone(), location: None },
         location => UserFrame { function: name(frame).unwrap_or_default(), location },
     };
@@ -75,9 +74,10 @@ pub fn short_name<'a>(function: &'a str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::diag::location::Location;
 
     fn frame(function: &str, location: &str) -> StackFrame {
-        StackFrame::at(function.to_owned(), location, "")
+        StackFrame::at(function.to_owned(), Location::parse(location).unwrap(), "")
     }
 
     #[test]

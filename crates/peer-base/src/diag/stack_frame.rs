@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use std::path::Path;
 
+use super::location::Location;
 use super::own_code;
 
 /// Crates that never count as user code, wherever their sources are.
@@ -41,9 +42,8 @@ const FOLDERS_OUTSIDE: [&str; 7] = [
 pub struct StackFrame {
     /// The path of the function.
     pub function: String,
-    /// The source location as `file:line`, followed by `:column` if that is known. The path is relative for files in
-    /// the user's workspace.
-    pub location: Option<String>,
+    /// The path is relative for files in the user's workspace.
+    pub location: Option<Location>,
     is_user: bool,
 }
 
@@ -56,11 +56,12 @@ impl StackFrame {
 
     /// Creates a frame with a source location. `root` is the directory in which the executable's `main` was compiled.
     /// It may be empty.
-    pub fn at(function: String, location: &str, root: &str) -> Self {
-        let file = location.rfind(".rs:").map_or(location, |end| &location[..end + ".rs".len()]);
-        let is_users = is_users_file(file, root);
-        let location = below(location, root).filter(|_| is_users).unwrap_or(location);
-        Self { is_user: is_users && !is_generated(&function), function, location: Some(location.to_owned()) }
+    pub fn at(function: String, mut location: Location, root: &str) -> Self {
+        let is_users = is_users_file(&location.file, root);
+        if let Some(relative) = below(&location.file, root).filter(|_| is_users) {
+            location.file = relative.to_owned();
+        }
+        Self { is_user: is_users && !is_generated(&function), function, location: Some(location) }
     }
 
     /// Creates a frame for an executable without line tables. The function's crate decides whether the frame is user
@@ -185,8 +186,9 @@ mod tests {
     #[test]
     fn an_installed_program_is_the_users() {
         let root = "/cargo/registry/src/index/mini-redis-0.4.1";
-        let frame = StackFrame::at("mini_redis::db::Db::set".to_owned(), &format!("{root}/src/db.rs:170:24"), root);
-        assert_eq!((frame.is_of_user(), frame.location.as_deref()), (true, Some("src/db.rs:170:24")));
+        let location = Location { file: format!("{root}/src/db.rs"), line: 170, column: Some(24) };
+        let frame = StackFrame::at("mini_redis::db::Db::set".to_owned(), location, root);
+        assert_eq!((frame.is_of_user(), frame.location), (true, Location::parse("src/db.rs:170:24")));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use peer_base::diag::location::Location;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::{StackFrame, released_package};
 
@@ -59,9 +60,9 @@ fn copy(tid: u32) -> Option<ProcessCopy> {
 }
 
 /// Returns the location of a frame in a downloaded crate, such as `redb-4.1.0/src/db.rs:7:5`.
-fn in_dependency(frame: &StackFrame) -> Option<&str> {
-    let location = frame.location.as_deref()?;
-    let mut folders = location.match_indices("/src/").map(|(at, _)| &location[..at]);
+fn in_dependency(frame: &StackFrame) -> Option<Location> {
+    let location @ Location { file, .. } = frame.location.as_ref()?;
+    let mut folders = file.match_indices("/src/").map(|(at, _)| &file[..at]);
     let package = folders.find(|folder| released_package(folder).is_some_and(|name| !WRAPPERS.contains(&name)))?;
-    Some(&location[package.rfind('/').map_or(0, |at| at + 1)..])
+    Some(Location { file: file[package.rfind('/').map_or(0, |at| at + 1)..].to_owned(), ..*location })
 }

@@ -48,6 +48,7 @@ fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::location::Location;
     use peer_base::diag::node_id::NodeId;
     use peer_base::diag::stack_frame::StackFrame;
 
@@ -58,7 +59,7 @@ mod tests {
     /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
         let (id, sockets) = (NodeId::named("a"), Sockets::default());
-        let frames = || [StackFrame::at("kv::flush".into(), "src/kv.rs:1", "")].into();
+        let frames = || [StackFrame::at("kv::flush".into(), Location::parse("src/kv.rs:1").unwrap(), "")].into();
         let node = |all: &&[u64]| {
             let actors: Vec<_> =
                 all.iter().map(|it| Actor { spawned: *it, frames: frames(), ..Actor::default() }).collect();

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use addr2line::Context;
 use addr2line::gimli::{DebugAranges, Dwarf, Section};
+use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::{StackFrame, is_users_file, released_package};
 
 use super::sections::{Elf, section};
@@ -61,8 +62,8 @@ impl Names {
             let location = found.pop().and_then(|(_, location)| location);
             found.push((symbol, location));
         }
-        let frame = |(function, location): (String, Option<String>)| match location {
-            Some(location) => StackFrame::at(function, &location, self.root.unwrap_or_default()),
+        let frame = |(function, location): (String, Option<Location>)| match location {
+            Some(location) => StackFrame::at(function, location, self.root.unwrap_or_default()),
             None if unit.is_some() || self.root.is_some() => StackFrame::of_library(function),
             None => StackFrame::named(function, |name| self.dependencies().contains(name)),
         };
@@ -72,7 +73,7 @@ impl Names {
     }
 
     /// The functions at an address, innermost first, and their source locations.
-    fn inlined(&mut self, unit: Unit, address: u64, lines: Lines) -> Option<Vec<(String, Option<String>)>> {
+    fn inlined(&mut self, unit: Unit, address: u64, lines: Lines) -> Option<Vec<(String, Option<Location>)>> {
         let offset = unit.header.offset().0;
         let (is_users, is_linked) = *self.kinds.entry(offset).or_insert_with(|| {
             // A unit name looks like `src/lib.rs/@/kv.1f-cgu.0`. With split debug information, a unit has no name.
@@ -96,8 +97,9 @@ impl Names {
         let mut frames = Vec::new();
         while let Ok(Some(frame)) = inlined.next() {
             let function = frame.function.as_ref().and_then(|function| Some(demangled(&function.raw_name().ok()?)));
-            let location =
-                frame.location.and_then(|at| Some(format!("{}:{}:{}", at.file?, at.line?, at.column.unwrap_or(1))));
+            let location = frame.location.and_then(|at| {
+                Some(Location { file: at.file?.to_owned(), line: at.line?, column: at.column.or(Some(1)) })
+            });
             frames.push((function.unwrap_or_default(), location));
         }
         Some(frames)

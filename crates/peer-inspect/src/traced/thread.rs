@@ -120,12 +120,17 @@ impl Thread {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::location::Location;
+
     use super::*;
 
     /// Returns a thread with these functions, innermost first. Those of the crate `kv` are user code.
     fn thread(functions: &[&str]) -> Thread {
         let file = |function: &str| if function.starts_with("kv::") { "src/kv.rs:1:5" } else { "/rustc/0/lib.rs:1:5" };
-        let frames = functions.iter().map(|it| StackFrame::at((*it).to_owned(), file(it), "")).collect();
+        let frames = functions
+            .iter()
+            .map(|it| StackFrame::at((*it).to_owned(), Location::parse(file(it)).unwrap(), ""))
+            .collect();
         let call = |function: &&str| Call {
             function: (*function).to_owned(),
             start: 0,
@@ -149,7 +154,11 @@ mod tests {
 
     #[test]
     fn a_remote_function_is_found_by_its_path() {
-        let frames = vec![StackFrame::at("bank::transfer::{{closure}}".to_owned(), "src/bank.rs:1:5", "")];
+        let frames = vec![StackFrame::at(
+            "bank::transfer::{{closure}}".to_owned(),
+            Location::parse("src/bank.rs:1:5").unwrap(),
+            "",
+        )];
         let remote = ["bank::trans".to_owned(), "bank::transfer".to_owned()];
         assert_eq!(Thread { frames, ..Thread::default() }.running(&remote), Some("bank::transfer"));
     }

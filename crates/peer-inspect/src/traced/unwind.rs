@@ -7,7 +7,6 @@ use framehop::{
     CacheNative, ExplicitModuleSectionInfo, FrameAddress, Module, UnwindRegsNative, Unwinder, UnwinderNative,
 };
 use peer_base::diag::libraries::tokio;
-use peer_base::diag::location::Location;
 use peer_base::diag::own_code;
 
 use super::module::{self, code};
@@ -105,7 +104,7 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
                 && let Some(call) =
                     calls.iter_mut().find(|call| (call.address, call.registers) == (*address, *registers))
             {
-                call.users_line = frame.location.as_deref().and_then(Location::parse).map(|location| location.line);
+                call.users_line = frame.location.as_ref().map(|location| location.line);
             }
             frames.extend(inlined);
         }

@@ -156,7 +156,9 @@ fn workload((history, periods): &(String, Vec<Period>)) -> Object<'_> {
 
 fn stack(stack: &Stack) -> Object<'_> {
     let frames = stack.frames.iter().map(|frame| {
-        Object::default().with("function", frame.function.as_str()).with_some("location", frame.location.as_deref())
+        Object::default()
+            .with("function", frame.function.as_str())
+            .with_some("location", frame.location.as_ref().map(ToString::to_string))
     });
     Object::default()
         .with("kind", stack.kind)

@@ -37,9 +37,8 @@ impl Frames {
 fn is_caught(frames: &[StackFrame]) -> bool {
     let is_catch = |frame: &StackFrame| ["catch_unwind", "__rust_try"].iter().any(|part| frame.function.contains(part));
     let Some(catch) = frames.iter().position(is_catch) else { return false };
-    let is_std =
-        |location: &str| ["core", "std", "alloc"].iter().any(|part| location.contains(&format!("/library/{part}/")));
-    let caller = frames[catch..].iter().find(|frame| frame.location.as_ref().is_some_and(|location| !is_std(location)));
+    let is_std = |file: &str| ["core", "std", "alloc"].iter().any(|part| file.contains(&format!("/library/{part}/")));
+    let caller = frames[catch..].iter().find(|frame| frame.location.as_ref().is_some_and(|it| !is_std(&it.file)));
     caller.is_some_and(StackFrame::is_of_user)
 }
 
@@ -50,6 +49,8 @@ pub(super) fn asked() -> Option<OsString> {
 
 #[cfg(test)]
 mod tests {
+    use peer_base::diag::location::Location;
+
     use super::*;
 
     #[test]
@@ -58,7 +59,7 @@ mod tests {
         let frames = |frames: &[(&str, &str)]| {
             let frame = |(function, location): &(&str, &str)| match *location {
                 "" => StackFrame::of_library((*function).to_owned()),
-                _ => StackFrame::at((*function).to_owned(), location, ""),
+                _ => StackFrame::at((*function).to_owned(), Location::parse(location).unwrap(), ""),
             };
             frames.iter().map(frame).collect::<Vec<_>>()
         };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::diag::backtrace::users_location;
 use peer_base::diag::location::Location;
-use peer_base::diag::stack_frame::StackFrame;
+use peer_base::diag::stack_frame::is_users_file;
 use peer_base::util::timeouts::Deadline;
 use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
@@ -44,7 +44,7 @@ pub(crate) struct NodePanics {
     caught: BTreeSet<(String, String)>,
     /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
     /// code.
-    callers: Vec<(String, String, String)>,
+    callers: Vec<(String, String, Location)>,
 }
 
 impl NodePanics {
@@ -115,10 +115,7 @@ impl NodePanics {
             self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
         let caller = asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
         let has_backtrace = printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
-        Caller {
-            lacks_backtrace: caller.is_none() && !has_backtrace,
-            location: caller.as_deref().and_then(Location::parse),
-        }
+        Caller { lacks_backtrace: caller.is_none() && !has_backtrace, location: caller }
     }
 }
 
@@ -131,7 +128,7 @@ pub(super) struct Caller {
 }
 
 fn is_in_library(location: &str) -> bool {
-    location.contains(".rs:") && !StackFrame::at(String::new(), location, "").is_of_user()
+    Location::parse(location).is_some_and(|it| it.file.ends_with(".rs") && !is_users_file(&it.file, ""))
 }
 
 /// Returns the panics that the peers of `scope` and of its groups have printed.

@@ -1,6 +1,7 @@
 use std::time::{Duration, Instant};
 
 use peer_base::diag::hang::{End, Party, WayOut};
+use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
 
@@ -16,7 +17,9 @@ const TEST: u16 = 999;
 
 /// Creates an actor at the given source line.
 fn actor(line: u32, waits: &[Wait], holds: &[Resource]) -> Actor {
-    let frames = [StackFrame::at(format!("kv::f{line}"), &format!("src/kv.rs:{line}"), "")].into();
+    let frames =
+        [StackFrame::at(format!("kv::f{line}"), Location { file: "src/kv.rs".to_owned(), line, column: None }, "")]
+            .into();
     Actor {
         frames,
         waits: waits.to_vec(),

@@ -43,8 +43,10 @@ pub(super) fn frame(
 ) -> Option<(StackFrame, Option<String>)> {
     let declared = |state: usize| future.members[state].declared.as_ref();
     let ((file, line), (own, start), function) = (declared(state)?, declared(0)?, function(types, future));
+    let at =
+        |file: &str, line: u64| Some(Location { file: file.to_owned(), line: line.try_into().ok()?, column: None });
     if is_users_file(file, root) || !is_users_file(own, root) {
-        return Some((StackFrame::at(function, &format!("{file}:{line}"), root), None));
+        return Some((StackFrame::at(function, at(file, *line)?, root), None));
     }
     // Tokio defines `select!` and `join!` in files with those names, so the file name gives the macro's name. Search
     // the function's source for the line that uses the macro.
@@ -54,7 +56,7 @@ pub(super) fn frame(
     let is_use = |text: &str| text.split("//").next().is_some_and(|code| code.contains(&name));
     let found = (1..).zip(source.lines()).filter(|(line, text)| body.contains(line) && is_use(text)).nth(earlier);
     let line = found.map_or(*start, |(line, _)| line);
-    Some((StackFrame::at(function, &format!("{own}:{line}"), root), found.map(|_| name)))
+    Some((StackFrame::at(function, at(own, line)?, root), found.map(|_| name)))
 }
 
 /// The source code of a user function, up to its current `await`. The source shows which variables were dropped or
@@ -66,7 +68,7 @@ pub(super) struct Code {
 
 impl Code {
     pub(super) fn of(future: &Type, frame: &StackFrame) -> Option<Self> {
-        let ((file, start), end) = (future.members[0].declared.as_ref()?, Location::parse(frame.location.as_ref()?)?);
+        let ((file, start), end) = (future.members[0].declared.as_ref()?, frame.location.as_ref()?);
         let source = fs::read_to_string(file).ok().filter(|_| file.ends_with(&end.file))?;
         Some(Self { source, lines: *start..=end.line.into() })
     }
