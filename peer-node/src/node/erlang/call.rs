@@ -165,11 +165,10 @@ pub(super) fn call(
             };
             let raised = Arc::default();
             let call = AsyncCall::new(function.to_string(), until_raise(future, Arc::clone(&raised)));
-            let arguments = arguments.to_vec();
+            let ([module, name], arguments) = (function.module_and_name().map(str::to_owned), arguments.to_vec());
             runtime.spawn(async move {
                 let outcome = std::future::poll_fn(|cx| call.poll(cx)).await;
-                let (module, name) = call.name().rsplit_once("::").unwrap_or(("", call.name()));
-                let function = Function::Named { module, name, signature: "" };
+                let function = Function::Named { module: &module, name: &name, signature: "" };
                 let raised = raised.lock().take();
                 done(match (raised, outcome) {
                     (Some(raise), _) => Err(raise.encoded(&function, &arguments)),

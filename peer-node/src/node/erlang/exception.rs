@@ -3,6 +3,8 @@
 
 use serde::Serialize;
 
+use peer_base::diag::location::Location;
+
 use crate::diag::error::Class;
 use crate::diag::panic::RemotePanic;
 use crate::protocol::wire::message::{Function, Refusal};
@@ -51,10 +53,7 @@ fn atom(name: impl Into<String>) -> Term {
 
 /// Builds an Erlang stack frame: the module, the function, its arity or arguments, and the source location.
 fn frame(function: &Function<'_>, arguments: Term, place: Vec<Term>) -> Term {
-    let (module, name) = match function {
-        Function::Named { module, name, .. } => (*module, *name),
-        Function::Typed(name) => ("", *name),
-    };
+    let [module, name] = function.module_and_name();
     Term::Tuple(vec![atom(module), atom(name), arguments, Term::List(place)])
 }
 
@@ -79,16 +78,14 @@ impl Raise {
 
 /// Builds the exception for a Rust panic: `{rust_panic, Message}`, with the panic's source location in the stack.
 pub(super) fn panicked(panic: &RemotePanic, function: &Function<'_>, arguments: &[u8]) -> Raised {
-    let mut place = panic.location().rsplitn(3, ':').skip(1);
-    let (line, file) = (place.next().and_then(|line| line.parse().ok()), place.next());
-    let place = match (file, line) {
-        (Some(file), Some(line)) => {
+    let place = match Location::parse(panic.location()) {
+        Some(Location { file, line, .. }) => {
             let file = file.chars().map(|char| Term::Integer(u32::from(char).into())).collect();
-            [("file", Term::List(file)), ("line", Term::Integer(line))]
+            [("file", Term::List(file)), ("line", Term::Integer(line.into()))]
                 .map(|(name, value)| Term::Tuple(vec![atom(name), value]))
                 .into()
         }
-        _ => Vec::new(),
+        None => Vec::new(),
     };
     let reason = Term::Tuple(vec![atom("rust_panic"), Term::Binary(panic.message().as_bytes().to_vec())]);
     encoded(Class::Error, reason, vec![frame(function, counted(arguments), place)])

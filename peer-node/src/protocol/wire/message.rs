@@ -75,6 +75,15 @@ impl Function<'_> {
             Self::Named { .. } => Encoding::MessagePack,
         }
     }
+
+    /// The module and the name, as Erlang sees them. A type name has no separate module.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn module_and_name(&self) -> [&str; 2] {
+        match self {
+            Self::Typed(name) => ["", name],
+            Self::Named { module, name, .. } => [module, name],
+        }
+    }
 }
 
 impl fmt::Display for Function<'_> {
