@@ -18,7 +18,7 @@ static JOURNAL: Mutex<u64> = Mutex::new(0);
 
 /// Two threads take two locks in different orders.
 #[remote]
-fn transfer() -> u64 {
+pub(crate) fn transfer() -> u64 {
     static BOTH: Barrier = Barrier::new(2);
     thread::spawn(|| {
         let journal = JOURNAL.lock().unwrap();

@@ -15,3 +15,4 @@ mod panics;
 mod refused;
 mod score;
 mod several;
+mod shared;

@@ -3,6 +3,7 @@
 
 mod blocked_call;
 mod map;
+mod motion;
 mod ptrace;
 mod registers;
 mod signal_frame;
@@ -12,9 +13,10 @@ pub(crate) mod tracer;
 
 pub(crate) use blocked_call::blocked_call;
 pub(crate) use map::map_file;
+pub(crate) use motion::{Counters, Motion};
 pub(crate) use peer_base::os::procfs::Proc;
 pub(crate) use peer_base::os::*;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
 pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, tcp_counters};
-pub(crate) use thread::{ThreadStatus, read_memory, waiting_at};
+pub(crate) use thread::{RunState, ThreadStatus, read_memory, waiting_at};

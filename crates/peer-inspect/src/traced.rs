@@ -82,8 +82,6 @@ impl Stacks {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
         let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
         let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
-            let baseline =
-                pid.filter(|_| traced.is_some()).map(|pid| Baseline::take(pid, &unchanged)).unwrap_or_default();
             let copied = || {
                 let copied = ask(&id.name)?;
                 match pid {
@@ -92,7 +90,7 @@ impl Stacks {
                 }
             };
             let sample = traced.or_else(copied)?;
-            Some(Node { id, pid, sample, baseline })
+            Some(Node { id, pid, baseline: Baseline::new(&sample.counters, &unchanged), sample })
         });
         Self(Arc::new(Sampled::new(samples.collect())))
     }

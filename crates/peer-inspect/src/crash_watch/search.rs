@@ -8,7 +8,7 @@ use peer_base::util::timeouts::{Deadline, STOP_POLL};
 use super::observed::Delivery;
 use super::tracing::Look;
 use crate::os::crash_notice::FrameRegisters;
-use crate::os::{self, CRASH_SIGNALS, Proc, ThreadStatus, tracer};
+use crate::os::{self, CRASH_SIGNALS, Proc, RunState, ThreadStatus, tracer};
 use crate::traced::{self, InHandler};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.
@@ -79,7 +79,7 @@ impl Search {
             unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
         // Ignore a thread that could not stop because it is waiting for disk I/O. Its stack was already read while it
         // was blocked. It may stay blocked for as long as the test delays its disk sync.
-        let is_starved = |tid: &u32| ThreadStatus::read(*tid).is_some_and(|status| !status.is_uninterruptible());
+        let is_starved = |tid: &u32| RunState::of(*tid).is_some_and(|state| state != RunState::Uninterruptible);
         let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }

@@ -71,7 +71,8 @@ impl Inspection {
                     *node.spawned.entry(spawned).or_default() += 1;
                 }
                 let process = movement::Process { pid, baseline, threads, users: &users, tasks: tasks.as_ref() };
-                movement::watch(&process, &mut node.actors, watched, budget / 2);
+                let longest = if sample.is_stopped() { Duration::ZERO } else { budget / 2 };
+                movement::watch(&process, &mut node.actors, watched, longest);
                 if sample.is_stopped() {
                     // In a process that a signal has stopped, a task that was being polled stays on its thread
                     // indefinitely. Do not report such a task as blocking the runtime.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::actor::{Actor, Holding, Progress, Resource};
-use super::progress::{Baseline, Counters, Pace};
+use super::progress::{Baseline, Pace};
 use super::tasks::{Task, TaskSample, Tasks};
 use super::thread::Thread;
-use crate::os;
+use crate::os::{self, Counters, Motion};
 
 /// Of several tasks with identical frames, at most this many are watched. The others are assumed to behave like the
 /// last watched task.
@@ -67,7 +67,7 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
     }
     let has_runnable_task = watched.iter().any(|it| it.first.is_running || it.first.is_scheduled);
     let tids = process.threads.iter().filter_map(|it| it.tid);
-    let (mut pace, began) = (Pace::new(process.pid, tids, has_runnable_task), Instant::now());
+    let (mut pace, began) = (Pace::new(tids, has_runnable_task), Instant::now());
     let spinning = loop {
         read_again(process.tasks, &mut watched, &mut pace);
         let polled: Vec<u64> =
@@ -112,22 +112,24 @@ fn of_thread(
     {
         return (Progress::BlocksRuntime, true);
     }
-    let Some((history, now)) = history.zip(Counters::of(process.pid, tid)) else { return (Progress::Moves, true) };
+    let Some((history, now)) = history.zip(Counters::of(tid)) else { return (Progress::Moves, true) };
     let is_there = os::blocked_call(process.pid, tid).map(|call| call.stack_pointer == thread.stack_pointer);
     let keeps_task = actor.is_in_runtime && polled.iter().any(|task| thread.words.contains(task));
-    let progress = match history.counters.until(now) {
-        Progress::None if is_there == Some(false) && !keeps_task => Progress::Moves,
-        Progress::None if keeps_task || actor.is_in_runtime && is_there == Some(true) => Progress::BlocksRuntime,
+    let motion = history.counters.until(now);
+    let progress = match motion {
+        Motion::Undecided => return (Progress::Moves, false),
+        Motion::Sleeps if keeps_task || actor.is_in_runtime && is_there == Some(true) => Progress::BlocksRuntime,
+        Motion::Sleeps if is_there != Some(false) => Progress::None,
         // A loop that sleeps or prints looks like progress, but it blocks the runtime because its task never yields.
-        Progress::Moves if keeps_task && history.counters.ran(now) => Progress::BlocksRuntime,
+        Motion::Moves if keeps_task => Progress::BlocksRuntime,
         // If a thread spins in `block_on`, report its tasks as spinning, not the thread.
-        Progress::Spins if actor.is_in_block_on() => Progress::Moves,
-        progress => progress,
+        Motion::Spins if !actor.is_in_block_on() => Progress::Spins,
+        Motion::Sleeps | Motion::Moves | Motion::Spins => Progress::Moves,
     };
     let earlier = if history.asleep_at.is_none() { history.unchanged_for } else { Duration::ZERO };
-    let has_lasted = match history.counters.until(now) {
-        Progress::None if is_there == Some(true) => history.counters.time_until(now) >= LASTING,
-        Progress::Spins => earlier + history.counters.time_until(now) >= LASTING,
+    let has_lasted = match motion {
+        Motion::Sleeps if is_there == Some(true) => history.counters.time_until(now) >= LASTING,
+        Motion::Spins => earlier + history.counters.time_until(now) >= LASTING,
         _ => began.elapsed() >= LASTING,
     };
     let is_settled = match progress {

@@ -1,12 +1,11 @@
-//! Uses the kernel's counters to measure whether a thread waits, works or spins.
+//! Reads the counters of a node's threads over time: before its stacks are sampled, and while its tasks are watched.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peer_base::util::timeouts::{Deadline, PROGRESS};
 
-use super::actor::Progress;
-use crate::os::{self, Proc};
+use crate::os::{self, Counters, Proc};
 
 /// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
 /// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls
@@ -15,15 +14,12 @@ const ROUNDS: u32 = 10;
 const BUSY_ROUNDS: u32 = 40;
 /// The maximum number of threads that are checked to decide whether a node is busy.
 const BUSIEST: usize = 8;
-/// The maximum number of brief waits that a thread may have and still count as spinning.
-const BRIEF_WAITS: u64 = 16;
 /// How long sampling may wait in total for a node that gets no CPU time.
 const STARVED: Duration = Duration::from_secs(2);
 
 /// Delays each sampling round until the node has run. On a loaded machine, the node may get no CPU time between two
 /// samples, which would then be identical.
 pub(super) struct Pace {
-    pid: u32,
     /// The threads with the most CPU time. A spinning task may migrate between them.
     threads: Vec<u32>,
     deadline: Deadline,
@@ -37,12 +33,12 @@ pub(super) struct Pace {
 
 impl Pace {
     /// If `has_runnable_task` is set, the node counts as busy even if none of its threads is runnable at this moment.
-    pub(super) fn new(pid: u32, tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
-        let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(pid, tid)?))).collect();
+    pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
+        let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(tid)?))).collect();
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
-        all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.active)));
+        all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.cpu_time)));
         let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
-        Self { pid, threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
+        Self { threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
     }
 
     /// Returns how many sampling rounds to take before judging the node's progress.
@@ -69,7 +65,7 @@ impl Pace {
     /// Waits until the next sample can differ from the last one.
     #[expect(clippy::disallowed_methods, reason = "no event says that a task does not move")]
     pub(super) fn next_round(&mut self) {
-        let read = || self.threads.iter().map(|tid| Counters::of(self.pid, *tid));
+        let read = || self.threads.iter().map(|tid| Counters::of(*tid));
         let before: Vec<_> = read().collect();
         loop {
             std::thread::sleep(PROGRESS / self.rounds());
@@ -98,8 +94,8 @@ impl Unchanged {
     /// Reads the threads of these processes again.
     pub(super) fn update(&mut self, pids: impl Iterator<Item = u32>) {
         let oldest = |(pid, tid): (u32, u32)| {
-            let now = Counters::of(pid, tid)?;
-            let before = self.0.get(&tid).filter(|(it, _)| (it.waits, it.is_runnable) == (now.waits, now.is_runnable));
+            let now = Counters::of(tid)?;
+            let before = self.0.get(&tid).filter(|(it, _)| it.is_unchanged(now));
             let new = || (now, os::blocked_call(pid, tid).map(|call| call.stack_pointer));
             Some((tid, before.copied().unwrap_or_else(new)))
         };
@@ -107,7 +103,7 @@ impl Unchanged {
     }
 }
 
-/// The state of a node's threads immediately after their stacks were sampled.
+/// The state of a node's threads when their stacks were sampled.
 #[derive(Default)]
 pub(super) struct Baseline(BTreeMap<u32, History>);
 
@@ -121,80 +117,18 @@ pub(super) struct History {
 }
 
 impl Baseline {
-    /// Reads the counters of a process's threads. `before` must have been updated just before the stacks were sampled,
-    /// because sampling causes a voluntary context switch in each thread.
-    pub(super) fn take(pid: u32, before: &Unchanged) -> Self {
-        let history = |tid| {
-            let (counters, before) = (Counters::of(pid, tid)?, before.0.get(&tid));
+    /// `before` must have been updated just before the stacks were sampled.
+    pub(super) fn new(sampled: &[(u32, Counters)], before: &Unchanged) -> Self {
+        let history = |&(tid, counters): &(u32, Counters)| {
+            let before = before.0.get(&tid);
             let unchanged_for = before.map(|(before, _)| before.time_until(counters)).unwrap_or_default();
-            Some((tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) }))
+            (tid, History { counters, unchanged_for, asleep_at: before.and_then(|(_, at)| *at) })
         };
-        Self(Proc::of(pid).threads().filter_map(history).collect())
+        Self(sampled.iter().map(history).collect())
     }
 
     pub(super) fn of(&self, tid: u32) -> Option<History> {
         self.0.get(&tid).copied()
-    }
-}
-
-/// The counters of a thread at one moment.
-#[derive(Clone, Copy)]
-pub(super) struct Counters {
-    at: Instant,
-    is_runnable: bool,
-    /// The number of times that the thread has begun to wait (voluntary context switches).
-    waits: u64,
-    /// The thread's CPU time. Some kernels do not report it.
-    active: Option<Duration>,
-}
-
-impl Counters {
-    pub(super) fn of(pid: u32, tid: u32) -> Option<Self> {
-        let thread = Proc::of(pid).thread(tid);
-        let status = thread.status().ok()?;
-        let active = thread
-            .text("schedstat")
-            .ok()
-            .and_then(|text| text.split(' ').next()?.parse().ok())
-            .filter(|time| *time > 0)
-            .map(Duration::from_nanos);
-        Some(Self { at: Instant::now(), is_runnable: status.state()? == b'R', waits: status.waits()?, active })
-    }
-
-    /// Returns whether the thread is runnable and has already used some CPU time.
-    fn may_spin(self) -> bool {
-        self.is_runnable && self.active.is_none_or(|active| active >= PROGRESS / 8)
-    }
-
-    /// Returns whether the thread got CPU time between this reading and `later`. On a loaded machine, it may get none.
-    pub(super) fn ran(self, later: Self) -> bool {
-        later.waits > self.waits || self.active.zip(later.active).is_none_or(|(before, after)| after > before)
-    }
-
-    pub(super) fn time_until(self, later: Self) -> Duration {
-        later.at.saturating_duration_since(self.at)
-    }
-
-    /// Returns the thread's CPU time between this reading and `later`. If the kernel does not report CPU time, returns
-    /// the elapsed time.
-    pub(super) fn run_time_until(self, later: Self) -> Duration {
-        self.active.zip(later.active).map_or(self.time_until(later), |(before, after)| after.saturating_sub(before))
-    }
-
-    /// Classifies the thread's progress between this reading and `later`.
-    pub(super) fn until(self, later: Self) -> Progress {
-        let waits = later.waits.saturating_sub(self.waits);
-        // A spinning thread may still block briefly in the kernel. For example, it may wait for a page while this
-        // process reads its memory.
-        let is_busy =
-            waits == 0 || waits <= BRIEF_WAITS && self.run_time_until(later) >= self.time_until(later) * 19 / 20;
-        match later.is_runnable {
-            true if is_busy && later.may_spin() && self.ran(later) => Progress::Spins,
-            // If the thread was runnable at the first reading, allow one voluntary context switch. Sampling its stack
-            // woke the thread, and it may have gone back to sleep only after that reading.
-            false if waits <= u64::from(self.is_runnable) => Progress::None,
-            _ => Progress::Moves,
-        }
     }
 }
 
@@ -204,14 +138,8 @@ mod tests {
 
     #[test]
     fn a_task_that_is_always_scheduled_spins_unless_something_holds_it_up() {
-        let pace = |was_busy| Pace {
-            pid: 0,
-            threads: vec![0],
-            deadline: Deadline::at(None),
-            was_busy,
-            taken: BUSY_ROUNDS,
-            idle: 0,
-        };
+        let pace =
+            |was_busy| Pace { threads: vec![0], deadline: Deadline::at(None), was_busy, taken: BUSY_ROUNDS, idle: 0 };
         assert!(pace(true).shows_spin(0, BUSY_ROUNDS - 1, true));
         assert!(!pace(true).shows_spin(0, BUSY_ROUNDS, false));
         assert!(!pace(false).shows_spin(0, BUSY_ROUNDS, true));

@@ -13,7 +13,7 @@ use crate::os::crash_notice::CrashNotice;
 use crate::os::procfs::{self, Fields};
 use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::os::tracer;
-use crate::os::{Proc, ThreadStatus, waiting_at};
+use crate::os::{Counters, Proc, RunState, waiting_at};
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -39,6 +39,8 @@ pub struct Sample {
     was_stopped: bool,
     /// The threads that were not asleep just before the tracer stopped them.
     pub(super) awake: Vec<u32>,
+    /// The counters of the threads while the tracer had stopped them, by thread id.
+    pub(super) counters: Vec<(u32, Counters)>,
     /// Whether the process runs on this machine, so that its file paths are valid here.
     pub(super) is_here: bool,
 }
@@ -64,35 +66,28 @@ impl fmt::Debug for Sample {
 }
 
 impl Sample {
+    fn new(threads: Vec<ThreadSample>, maps: String, executable: (String, File), status: Fields) -> Self {
+        let (awake, counters) = Default::default();
+        Self { threads, maps, executable, status, was_stopped: false, awake, counters, is_here: true }
+    }
+
     /// Builds a sample from thread stacks that the process `pid` has copied by itself.
     pub(super) fn copied(pid: u32, mut threads: Vec<ThreadSample>) -> io::Result<Self> {
-        let maps = Proc::of(pid).maps()?;
+        let (process, maps) = (Proc::of(pid), Proc::of(pid).maps()?);
         threads.iter_mut().for_each(|thread| thread.trim(&maps));
-        let executable = (Proc::of(pid).executable_name()?, Proc::of(pid).executable()?);
-        let status = Proc::of(pid).status()?;
-        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
+        Ok(Self::new(threads, maps, (process.executable_name()?, process.executable()?), process.status()?))
     }
 
     /// Builds a sample from the stacks that a process on another host has copied. That process runs the same executable
     /// as the current process.
     pub(super) fn elsewhere(ProcessCopy { threads, maps, executable, status }: ProcessCopy) -> io::Result<Self> {
-        let executable = (executable, Proc::Own.executable()?);
-        Ok(Self {
-            threads,
-            maps,
-            executable,
-            status: Fields(status),
-            was_stopped: false,
-            awake: Vec::new(),
-            is_here: false,
-        })
+        Ok(Self { is_here: false, ..Self::new(threads, maps, (executable, Proc::Own.executable()?), Fields(status)) })
     }
 
     /// Builds a sample from the stack of a process that ran on this machine, and that may have ended.
     pub(super) fn of_blocked(copy: &ProcessCopy) -> io::Result<Self> {
-        let (threads, maps, status) = (copy.threads.clone(), copy.maps.clone(), Fields(copy.status.clone()));
         let executable = (copy.executable.clone(), File::open(&copy.executable)?);
-        Ok(Self { threads, maps, executable, status, was_stopped: false, awake: Vec::new(), is_here: true })
+        Ok(Self::new(copy.threads.clone(), copy.maps.clone(), executable, Fields(copy.status.clone())))
     }
 
     /// Samples the thread that crashes.
@@ -119,7 +114,7 @@ impl Sample {
         // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
         let tids: Vec<u32> = Proc::of(pid).threads().collect();
-        let is_awake = |tid: &u32| Proc::of(pid).thread(*tid).status().is_ok_and(|it| it.state() != Some(b'S'));
+        let is_awake = |tid: &u32| RunState::of(*tid).is_some_and(|state| state != RunState::Sleeping);
         let awake = tids.iter().copied().filter(is_awake).collect();
         let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
         if halt.threads.is_empty() && !sample.is_stopped() {
@@ -130,11 +125,12 @@ impl Sample {
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
         // A thread that waits for a disk does not stop, but its stack stands still.
         let unstopped = tids.iter().filter(|tid| halt.threads.iter().all(|(stopped, _)| stopped != *tid));
-        let blocked = unstopped.filter(|tid| ThreadStatus::read(**tid).is_some_and(|it| it.is_uninterruptible()));
+        let blocked = unstopped.filter(|tid| RunState::of(**tid) == Some(RunState::Uninterruptible));
         threads.extend(blocked.filter_map(|tid| read_blocked(&memory, *tid, size)));
+        let counters = tids.iter().filter_map(|tid| Some((*tid, Counters::of(*tid)?))).collect();
         drop(halt);
         threads.iter_mut().for_each(|thread| thread.trim(&sample.maps));
-        Ok(Self { threads, was_stopped, awake, ..sample })
+        Ok(Self { threads, was_stopped, awake, counters, ..sample })
     }
 }
 

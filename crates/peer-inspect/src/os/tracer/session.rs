@@ -13,12 +13,12 @@ use super::blocking;
 use super::repeat::{Repair, Repeat};
 use super::shared::{Difference, Facts, HaltRequest, TracerState};
 use super::sleeps::Sleep;
-use crate::os::CRASH_SIGNALS;
 use crate::os::processes::Seen;
 use crate::os::procfs::Proc;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
+use crate::os::{CRASH_SIGNALS, motion};
 
 /// The interval between the tracer's periodic checks ("rounds"). Each round checks for missed stops and records which
 /// threads are blocked. A repeated system call can exceed its time-out by up to this interval.
@@ -52,8 +52,9 @@ pub(super) struct Session {
     is_refused: bool,
     /// Whether no thread has stopped since the last round.
     is_quiet: bool,
-    /// The signals that have arrived since the last round.
+    /// The signals that have arrived since the last round, and those of them that the process ignores.
     signals: u64,
+    ignored: u64,
     /// The time at which the tracer reattaches to threads that exceeded the fault limit.
     rest_ends: Option<Instant>,
     /// The id of the last thread that was sampled in round-robin order.
@@ -103,6 +104,7 @@ impl Session {
             is_refused,
             is_quiet,
             signals: 0,
+            ignored: 0,
             rest_ends,
             turn: 0,
         }
@@ -184,7 +186,7 @@ impl Session {
     /// Runs the periodic checks of one round. Returns false if the session is over.
     fn round(&mut self) -> bool {
         self.handle_pending();
-        self.signals = 0;
+        (self.signals, self.ignored) = (0, 0);
         if std::mem::replace(&mut self.is_quiet, true) && self.is_leaving && self.repeats.is_empty() {
             return false;
         }
@@ -262,6 +264,11 @@ impl Session {
             u32::from(matches!(stop.cause, StopCause::Signal(signal) if CRASH_SIGNALS.contains(&signal)));
         let has_many_faults = thread.faults.0 > FAULTS;
         self.track(&stop);
+        match stop.cause {
+            StopCause::Exit => motion::forget(stop.tid),
+            StopCause::Signal(signal) => motion::discount(stop.tid, self.ignored & set_of(&[signal]) != 0),
+            cause => motion::discount(stop.tid, cause == StopCause::Trap),
+        }
         self.repair(&stop);
         if self.lasting.as_mut().is_some_and(|(_, observe)| !observe(&stop)) {
             self.leave(None);
@@ -304,6 +311,7 @@ impl Session {
             StopCause::Signal(libc::SIGPIPE | libc::SIGCONT) | StopCause::Exit | StopCause::Call => {}
             StopCause::Signal(signal) => {
                 if self.signals & set_of(&[signal]) == 0 && is_ignored(stop.tid, signal) {
+                    self.ignored |= set_of(&[signal]);
                     self.note(Difference::IgnoredSignal(signal));
                 }
                 self.signals |= set_of(&[signal]);

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use crate::os::thread::ThreadStatus;
+use crate::os::thread::{RunState, ThreadStatus};
 
 /// The most recent observation of a blocked thread: its count of voluntary context switches, and the time when that
 /// count was first seen.
@@ -12,7 +12,8 @@ pub(super) struct Sleep(Option<(u64, Instant)>);
 impl Sleep {
     /// Samples the thread's state. More frequent calls make [`began`](Self::began) more accurate.
     pub(super) fn observe(&mut self, tid: u32) {
-        let waits = ThreadStatus::read(tid).filter(ThreadStatus::is_asleep).and_then(|status| status.waits());
+        let status = ThreadStatus::read(tid).filter(|status| status.state() == Some(RunState::Sleeping));
+        let waits = status.and_then(|status| status.waits());
         if waits != self.0.map(|(known, _)| known) {
             self.0 = waits.map(|waits| (waits, Instant::now()));
         }
