@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use support::{Ran, root};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum IncidentVerdict {
     Passes,
     /// With the name of the kind.
     Warns(String),
@@ -17,7 +17,7 @@ fn page() -> String {
 }
 
 /// The verdict of the only row whose incident contains `words`.
-pub(crate) fn verdict(words: &str) -> Verdict {
+pub(crate) fn verdict(words: &str) -> IncidentVerdict {
     let page = page();
     let table = page.lines().skip_while(|line| !line.starts_with("| incident |")).take_while(|it| it.starts_with('|'));
     let rows: Vec<Vec<_>> = table.map(|row| row.split('|').map(str::trim).collect()).collect();
@@ -25,24 +25,24 @@ pub(crate) fn verdict(words: &str) -> Verdict {
         panic!("the table needs exactly one row with `{words}`")
     };
     match row[2] {
-        "passes" => Verdict::Passes,
-        "fails" => Verdict::Fails,
-        "warns" => Verdict::Warns(row[3].trim_matches('`').to_owned()),
+        "passes" => IncidentVerdict::Passes,
+        "fails" => IncidentVerdict::Fails,
+        "warns" => IncidentVerdict::Warns(row[3].trim_matches('`').to_owned()),
         other => panic!("the table has the unknown verdict `{other}`"),
     }
 }
 
 /// Returns what is wrong with a run that should have this verdict, and name the incident with `evidence`.
-pub(crate) fn mistake(ran: &Ran, expected: &Verdict, is_strict: bool, evidence: &str) -> Option<String> {
+pub(crate) fn mistake(ran: &Ran, expected: &IncidentVerdict, is_strict: bool, evidence: &str) -> Option<String> {
     let text = ran.text();
     let warnings: Vec<_> = text.lines().filter_map(|line| Some(line.split_once("[peer] `")?.1)).collect();
     let is_right = match (expected, ran.code) {
-        (Verdict::Passes, Some(0)) => warnings.is_empty(),
-        (Verdict::Warns(_), Some(0)) => !is_strict && warnings.iter().any(|line| line.contains(evidence)),
-        (Verdict::Warns(kind), Some(101)) => {
+        (IncidentVerdict::Passes, Some(0)) => warnings.is_empty(),
+        (IncidentVerdict::Warns(_), Some(0)) => !is_strict && warnings.iter().any(|line| line.contains(evidence)),
+        (IncidentVerdict::Warns(kind), Some(101)) => {
             is_strict && text.contains(evidence) && text.contains(&format!("\"{kind}\""))
         }
-        (Verdict::Fails, Some(101)) => {
+        (IncidentVerdict::Fails, Some(101)) => {
             let is_it =
                 |line: &str| line.contains(evidence) && (line.contains("went down") || line.contains("did not stop"));
             text.lines().any(is_it) && !text.contains("strict mode")

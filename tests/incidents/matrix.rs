@@ -38,7 +38,7 @@ fn check(test: &str, server: &[PathBuf], cases: &[Case]) {
     for (way, evidence, rows) in cases {
         for (at, (request, row)) in REQUESTS.into_iter().zip(rows).enumerate().filter(|(_, (_, row))| !row.is_empty()) {
             let expected = book::verdict(row);
-            let is_new_warning = matches!(expected, book::Verdict::Warns(_)) && !rows[..at].contains(row);
+            let is_new_warning = matches!(expected, book::IncidentVerdict::Warns(_)) && !rows[..at].contains(row);
             for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || is_new_warning) {
                 let mut command = driven!(test);
                 command.env("SERVER", server.join("\n")).env("WAY", way).env("REQUEST", request);

@@ -9,7 +9,7 @@ use std::task::Poll;
 use peer::prelude::*;
 use support::{DEADLINE, Ran, command, driven, example, run};
 
-use crate::book::{Verdict, mistake};
+use crate::book::{IncidentVerdict, mistake};
 use crate::scenario::{play, server};
 use crate::servers::{self, sh};
 use crate::strict::{is_silent, panic_in_background};
@@ -82,13 +82,14 @@ fn unlinked_static() {
 
 /// Tries a crash, a crash in the final stop, and two warnings. `crash` is the verdict on the crashes.
 #[track_caller]
-fn check(scope: impl Fn() -> Command, crash: &Verdict, stops_peers: bool) {
-    let warns = |kind: &str| Verdict::Warns(kind.to_owned());
+fn check(scope: impl Fn() -> Command, crash: &IncidentVerdict, stops_peers: bool) {
+    let warns = |kind: &str| IncidentVerdict::Warns(kind.to_owned());
     let while_running =
         [("c", "SIGSEGV", crash.clone()), ("w Segmentation fault", "Segmentation fault", warns("child"))];
     let in_stop = [("s", "SIGSEGV", crash.clone()), ("x", "exit status 3", warns("stop"))];
     for (way, evidence, expected) in while_running.into_iter().chain(in_stop.into_iter().filter(|_| stops_peers)) {
-        for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || expected != Verdict::Fails) {
+        for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || expected != IncidentVerdict::Fails)
+        {
             let mut command = scope();
             command.env("SERVER", servers::c("")).env("WAY", way).env("REQUEST", "none");
             let ran = run(command.env("PEER_STRICT", is_strict.to_string()));
@@ -100,7 +101,7 @@ fn check(scope: impl Fn() -> Command, crash: &Verdict, stops_peers: bool) {
 #[peer_test(timetrap = "5m")]
 fn tests_of_each_kind() {
     for test in ["plain", "plain_that_panics", "thread_without_scope", "that_panics", "that_skips", "linked_static"] {
-        check(|| driven!(test), &Verdict::Fails, true);
+        check(|| driven!(test), &IncidentVerdict::Fails, true);
     }
 }
 
@@ -112,7 +113,7 @@ fn a_group() {
             command.env("NEXTEST_EXECUTION_MODE", "process-per-test").env(variable, "1");
             command
         };
-        check(group, &Verdict::Fails, true);
+        check(group, &IncidentVerdict::Fails, true);
     }
 }
 
@@ -125,8 +126,8 @@ fn the_crash_of_an_unlinked_static_is_a_warning() {
 fn an_own_main_fails_if_it_is_a_test_executable() {
     let test = priv_dir().unwrap().join("scenarios-0123456789abcdef");
     run(Command::new("cp").args([&example("own_main"), Path::new(&test)])).passed();
-    check(|| command(&test), &Verdict::Fails, true);
-    check(|| command(example("own_main")), &Verdict::Warns("crash".to_owned()), false);
+    check(|| command(&test), &IncidentVerdict::Fails, true);
+    check(|| command(example("own_main")), &IncidentVerdict::Warns("crash".to_owned()), false);
 }
 
 /// Tests that use one static, in the order of their names.

@@ -9,7 +9,7 @@ use support::root;
 use crate::operations::OPERATIONS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub(crate) enum OperationVerdict {
     Passes,
     PassesWithLine,
     Fails,
@@ -18,7 +18,7 @@ pub(crate) enum Verdict {
 /// The methods that a row names, and its verdicts: in the body, in a history, and for a node of the nemesis.
 pub(crate) struct Row {
     pub(crate) methods: Vec<String>,
-    pub(crate) verdicts: Vec<Verdict>,
+    pub(crate) verdicts: Vec<OperationVerdict>,
 }
 
 /// The last row is for a test that learned nothing.
@@ -29,9 +29,9 @@ pub(crate) fn table() -> Vec<Row> {
         let mut cells = line.trim_matches('|').split('|').map(str::trim);
         let methods = cells.next().unwrap().split('`').skip(1).step_by(2).map(str::to_owned).collect();
         let verdict = |cell| match cell {
-            "passes" => Verdict::Passes,
-            "warns" => Verdict::PassesWithLine,
-            "fails" => Verdict::Fails,
+            "passes" => OperationVerdict::Passes,
+            "warns" => OperationVerdict::PassesWithLine,
+            "fails" => OperationVerdict::Fails,
             other => panic!("the table has the unknown verdict `{other}`"),
         };
         Row { methods, verdicts: cells.map(verdict).collect() }

@@ -10,7 +10,7 @@ use serde_json::Value;
 use support::installed::installed;
 use support::{driven, run, variable};
 
-use crate::book::{self, Row, Verdict};
+use crate::book::{self, OperationVerdict, Row};
 use crate::cell::{Cell, Context, TOLD, cells};
 use crate::subject::{Kind, RUST_KINDS};
 
@@ -31,9 +31,9 @@ async fn batch() -> peer::Result {
     }
 }
 
-fn expected(cell: &Cell, was_told: bool, table: &[Row]) -> Verdict {
+fn expected(cell: &Cell, was_told: bool, table: &[Row]) -> OperationVerdict {
     if cell.prevents_death() {
-        return Verdict::Passes;
+        return OperationVerdict::Passes;
     }
     let own = table.iter().find(|row| was_told && row.methods.iter().any(|method| method == cell.methods[0]));
     let column = match cell.context {
@@ -50,9 +50,9 @@ fn mistake(cell: &Cell, result: &Value, table: &[Row]) -> Option<String> {
     let (reason, cause) = (cell.death.reason(cell.kind).to_string(), result["cause"].as_str().unwrap_or_default());
     let names_crash = |text: &str| text.contains("went down") && text.contains(&reason);
     let verdict = match result["event"].as_str() {
-        Some("ok") if comments.iter().any(|line| names_crash(line)) => Some(Verdict::PassesWithLine),
-        Some("ok") => Some(Verdict::Passes),
-        _ => names_crash(cause).then_some(Verdict::Fails),
+        Some("ok") if comments.iter().any(|line| names_crash(line)) => Some(OperationVerdict::PassesWithLine),
+        Some("ok") => Some(OperationVerdict::Passes),
+        _ => names_crash(cause).then_some(OperationVerdict::Fails),
     };
     let expected = expected(cell, comments.contains(&TOLD), table);
     (verdict != Some(expected))

@@ -17,4 +17,4 @@ mod tracing;
 pub use none::CrashWatch;
 #[cfg(stacks)]
 pub use traced::CrashWatch;
-pub use tracing::{Condition, Look, Tracing, is_traceable};
+pub use tracing::{CheckDepth, Condition, Tracing, is_traceable};

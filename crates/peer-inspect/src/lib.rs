@@ -25,7 +25,7 @@ mod os;
 #[cfg(stacks)]
 mod traced;
 
-pub use crash_watch::{Condition, CrashWatch, Look, Tracing, is_traceable};
+pub use crash_watch::{CheckDepth, Condition, CrashWatch, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
 pub use none::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};

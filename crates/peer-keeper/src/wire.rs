@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::os::process_tag::ProcessTag;
 pub use crate::os::tree::{KEEPER, LeakedProcess};
 pub use crate::os::{Exit, Step};
-pub use peer_inspect::{Condition, Look};
+pub use peer_inspect::{CheckDepth, Condition};
 
 /// The frame limit. It exceeds the kernel's size limit for the arguments and environment of one process.
 pub const LIMIT: usize = 64 << 20;
@@ -52,7 +52,7 @@ pub enum ProcessRequest {
     /// Resumes a process that the keeper has kept stopped since it was spawned.
     Release,
     /// Checks the process for signs of a crash. Sent only to a relay, which answers with `Examined`.
-    Examine(Look),
+    Examine(CheckDepth),
 }
 
 #[derive(Debug, Serialize, Deserialize)]

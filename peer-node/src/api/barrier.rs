@@ -47,7 +47,7 @@ impl Who {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Verdict {
+pub enum BarrierOutcome {
     Passed,
     Broken(Broken),
 }
@@ -85,7 +85,7 @@ impl Broken {
 }
 
 /// A callback that receives the verdict of a barrier wait.
-pub type AnswerFn = Box<dyn FnOnce(Verdict) + Send>;
+pub type AnswerFn = Box<dyn FnOnce(BarrierOutcome) + Send>;
 
 pub struct Arrival {
     /// Identifies the arrival. The id is unique within the arriving process.
@@ -154,7 +154,7 @@ pub struct Barrier {
 enum WaitState {
     Failed(Option<Error>),
     Before(Arc<dyn BarrierGate>),
-    Waiting { gate: Arc<dyn BarrierGate>, id: u64, verdict: oneshot::Receiver<Verdict> },
+    Waiting { gate: Arc<dyn BarrierGate>, id: u64, verdict: oneshot::Receiver<BarrierOutcome> },
     Done,
 }
 
@@ -232,10 +232,10 @@ impl Barrier {
         }
     }
 
-    fn finish(&self, verdict: Option<Verdict>) -> Result<(), Error> {
+    fn finish(&self, verdict: Option<BarrierOutcome>) -> Result<(), Error> {
         match verdict {
-            Some(Verdict::Passed) => Ok(()),
-            Some(Verdict::Broken(broken)) => Err(broken.error(&self.name)),
+            Some(BarrierOutcome::Passed) => Ok(()),
+            Some(BarrierOutcome::Broken(broken)) => Err(broken.error(&self.name)),
             None => Err(Broken::new(Break::Ended, "its scope has ended").error(&self.name)),
         }
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use peer_base::util::mutex::Mutex;
 
 use super::{extension, runtime};
-use crate::api::barrier::{AnswerFn, Arrival, Barrier, BarrierGate, Verdict, Who};
+use crate::api::barrier::{AnswerFn, Arrival, Barrier, BarrierGate, BarrierOutcome, Who};
 use crate::protocol::wire::message::ToOrigin;
 
 /// The pending barrier waits of this process, each with its arrival id.
@@ -76,7 +76,7 @@ fn take(id: u64) -> Option<AnswerFn> {
     Some(waiting.swap_remove(index).1)
 }
 
-pub(super) fn answered(id: u64, verdict: Verdict) {
+pub(super) fn answered(id: u64, verdict: BarrierOutcome) {
     // `take` returns `None` if this node has already stopped waiting at the barrier.
     if let Some(answer) = take(id) {
         answer(verdict);

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{BARRIER, UNLIMITED};
-use peer_node::api::barrier::{Broken, Members, Verdict};
+use peer_node::api::barrier::{BarrierOutcome, Broken, Members};
 use peer_node::api::codec::Encoding;
 use peer_node::api::mailbox::Target;
 use peer_node::diag::error::Break;
@@ -109,8 +109,8 @@ fn to_peer() -> Vec<Vec<u8>> {
         frame(&ToPeer::Input, b"a line\n"),
         frame(&ToPeer::EndOfInput, &[]),
         frame(&ToPeer::Ping, &[]),
-        frame(&ToPeer::Barrier { id: 1, verdict: Verdict::Passed }, &[]),
-        frame(&ToPeer::Barrier { id: u64::MAX, verdict: Verdict::Broken(broken) }, &[]),
+        frame(&ToPeer::Barrier { id: 1, verdict: BarrierOutcome::Passed }, &[]),
+        frame(&ToPeer::Barrier { id: u64::MAX, verdict: BarrierOutcome::Broken(broken) }, &[]),
         frame(&ToPeer::Backtrace { seq: 300, panic: 2 }, &[]),
     ]
 }

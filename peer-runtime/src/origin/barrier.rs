@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::truncate;
-use peer_node::api::barrier::{self, AnswerFn, Arrival, Broken, Members, Verdict, Who};
+use peer_node::api::barrier::{self, AnswerFn, Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::protocol::wire::message::{self, ToPeer};
 use peer_report::facts::timeline::ActivityKind;
 
@@ -42,9 +42,9 @@ pub(super) fn withdraw(peer: &Incarnation, id: u64) {
 }
 
 /// Truncates the text of the verdict so that the message fits into the frame limit of the connection.
-fn fitting(mut verdict: Verdict, limit: usize) -> Verdict {
+fn fitting(mut verdict: BarrierOutcome, limit: usize) -> BarrierOutcome {
     let room = limit.saturating_sub(REST);
-    if let Verdict::Broken(Broken { text, output, .. }) = &mut verdict {
+    if let BarrierOutcome::Broken(Broken { text, output, .. }) = &mut verdict {
         text.truncate(truncate::start(text, room).len());
         if text.len() + output.len() > room {
             output.clear();
@@ -64,7 +64,7 @@ mod tests {
     fn a_long_explanation_is_truncated_to_the_frame_limit() {
         let reason = Reason::Protocol("no magic".repeat(100));
         let story = |text: usize, output: usize| {
-            Verdict::Broken(Broken {
+            BarrierOutcome::Broken(Broken {
                 node: Some("n".repeat(128)),
                 output: "\u{20ac}".repeat(output),
                 ..Broken::new(Break::Down(reason.clone()), "\u{20ac}".repeat(text)).hint("h".repeat(100))

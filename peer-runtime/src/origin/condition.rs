@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH};
-use peer_keeper::wire::{Condition, Look};
+use peer_keeper::wire::{CheckDepth, Condition};
 use peer_node::protocol::wire::message::{self, ToPeer};
 
 use super::incarnation::Incarnation;
@@ -48,13 +48,13 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
 
 /// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown signs of exiting for
 /// [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before then.
-pub(super) async fn examine(peer: &Incarnation, look: Look) -> Condition {
+pub(super) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition {
     // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;
     probe_link(peer);
     let (mut deadline, mut has_seen_handler, mut spare_looks) = (Deadline::after(LOOK_AT_CRASH), false, SPARE_LOOKS);
     loop {
-        let of_process = peer.process.ask_condition(look).await;
+        let of_process = peer.process.ask_condition(depth).await;
         // Handle what has arrived during the check. A relay may send output with its answer. And a thread that is
         // inside a system call keeps a closed pipe open, possibly until the check makes that thread stop.
         io_thread::arrived().await;
@@ -109,7 +109,7 @@ pub(super) fn probe_link(peer: &Incarnation) {
 /// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
 /// unless an earlier time is already recorded. Can be called from any thread.
 pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
-    !matches!(record(peer, peer.process.condition(Look::Gentle)), Condition::Healthy | Condition::Unknown)
+    !matches!(record(peer, peer.process.condition(CheckDepth::Gentle)), Condition::Healthy | Condition::Unknown)
 }
 
 /// Combines `of_process` with what the origin itself knows, such as whether the peer is paused. Also records when the

@@ -31,19 +31,19 @@ mod file;
 mod findings;
 mod http;
 mod line;
-mod look;
 mod port;
 mod probe;
 mod protocol;
 mod schedule;
 mod socket;
+mod status;
 #[cfg(test)]
 mod tests;
 
 use attempts::Attempts;
 use findings::{Findings, Running};
 use line::Search;
-use look::{Look, Miss};
+use status::{Miss, ReadyStatus};
 
 #[derive(Debug)]
 pub(super) struct Readiness {
@@ -163,7 +163,7 @@ impl Readiness {
     }
 
     /// Adds an attempt to `open`, and returns its handle.
-    fn begin(self: &Arc<Self>, number: u64, open: &mut Pending<(u64, Look)>) -> Running {
+    fn begin(self: &Arc<Self>, number: u64, open: &mut Pending<(u64, ReadyStatus)>) -> Running {
         let ((cancel, cancelled), readiness) = (oneshot::channel(), Arc::clone(self));
         let running = Running { _cancel: cancel, printed: Arc::default() };
         let printed = Arc::clone(&running.printed);
@@ -180,24 +180,24 @@ impl Readiness {
         &self,
         findings: &mut Findings,
         number: u64,
-        look: Look,
+        look: ReadyStatus,
         context: &ConnectionContext,
     ) -> Option<ConnectionEvent> {
         let now = self.elapsed();
         let is_recent = findings.schedule.finish(number, now, self.attempts.pause(now));
         match look {
-            Look::Ready => return Some(ConnectionEvent::Ready),
-            Look::Unclear(doubt) => {
+            ReadyStatus::Ready => return Some(ConnectionEvent::Ready),
+            ReadyStatus::Unclear(doubt) => {
                 context.peer.incidents().raise(doubt);
                 return Some(ConnectionEvent::Ready);
             }
-            Look::Never { problem, hint } => {
+            ReadyStatus::Never { problem, hint } => {
                 context.peer.console.note("`peer` stopped this program, because its option `ready` cannot be checked");
                 findings.problem = Some((format!("{problem}; the program was stopped"), hint));
                 return Some(ConnectionEvent::Ended(Some(Reason::Stopped)));
             }
-            Look::NotYet(miss) if is_recent => findings.last = Some(miss),
-            Look::NotYet(_) | Look::Ended => {}
+            ReadyStatus::NotYet(miss) if is_recent => findings.last = Some(miss),
+            ReadyStatus::NotYet(_) | ReadyStatus::Ended => {}
         }
         None
     }

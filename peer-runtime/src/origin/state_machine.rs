@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::KILLED;
-use peer_keeper::wire::{Condition, Look};
+use peer_keeper::wire::{CheckDepth, Condition};
 
 use crate::api::ending::{self, Ending, Requests, StopRequest};
 use crate::api::options::Signal;
@@ -81,7 +81,7 @@ pub(super) enum Event {
 pub(super) enum Action {
     ReportStart,
     /// Check whether the process is exiting. If it seems to be, wait a while for the exit.
-    Examine(Look),
+    Examine(CheckDepth),
     /// Answer the oldest [`Request::Confirm`].
     Confirm,
     Signal(Signal),
@@ -182,8 +182,8 @@ impl StateMachine {
     fn examine_next(&self) -> Option<Action> {
         Some(Action::Examine(match self.queue.front()? {
             // A healthy server keeps running after these signals, so use the check that disturbs it least.
-            Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => Look::Gentle,
-            _ => Look::Thorough,
+            Request::Signal(Signal::Hup | Signal::Usr1 | Signal::Usr2) => CheckDepth::Gentle,
+            _ => CheckDepth::Thorough,
         }))
     }
 

@@ -10,7 +10,7 @@ use peer_base::util::mutex::Mutex;
 #[cfg(feature = "test")]
 use peer_base::util::timeouts;
 use peer_base::util::timeouts::Deadline;
-use peer_node::api::barrier::{Arrival, Broken, Members, Verdict, Who};
+use peer_node::api::barrier::{Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::diag::error::Break;
 
 use super::peers::Peers;
@@ -117,10 +117,10 @@ impl Barriers {
         if let Participants::Ranks { left: Some(broken), .. } = &*self.participants.lock()
             && !matches!(members, Members::Count(_))
         {
-            return vec![(answer, Verdict::Broken(broken.clone()))];
+            return vec![(answer, BarrierOutcome::Broken(broken.clone()))];
         }
         if who == Who::Origin && members == Members::All && names.is_empty() && table.closed.is_none() {
-            return vec![(answer, Verdict::Broken(self.without_nodes()))];
+            return vec![(answer, BarrierOutcome::Broken(self.without_nodes()))];
         }
         let one = Waiting { id, who: who.clone(), label, by, since: Instant::now(), is_for_test, answer, timer: None };
         let answers = table.arrive(&name, members, one, &names);
@@ -254,7 +254,7 @@ impl Barriers {
 
 /// Fails all waits at these barriers with `why`. The caller must not hold a lock.
 fn break_all(meetings: impl IntoIterator<Item = Meeting>, why: &Broken) {
-    answer(meetings.into_iter().flat_map(|meeting| meeting.answers(&Verdict::Broken(why.clone()))).collect());
+    answer(meetings.into_iter().flat_map(|meeting| meeting.answers(&BarrierOutcome::Broken(why.clone()))).collect());
 }
 
 /// Delivers the verdicts to the waiting participants. The caller must not hold a lock.

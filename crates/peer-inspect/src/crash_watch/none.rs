@@ -3,7 +3,7 @@
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
 
-use super::tracing::{Condition, Look, Tracing};
+use super::tracing::{CheckDepth, Condition, Tracing};
 
 /// A stand-in for the crash watch of a process. It detects nothing.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl CrashWatch {
     }
 
     /// Returns `Healthy` without examining the process.
-    pub fn look_for_handler(&self, _: Look) -> Condition {
+    pub fn look_for_handler(&self, _: CheckDepth) -> Condition {
         Condition::Healthy
     }
 

@@ -23,7 +23,7 @@ const RECURRENCES: u64 = 2;
 
 /// What the checks so far have found out about running crash handlers.
 #[derive(Default)]
-pub(super) struct Looks {
+pub(super) struct HandlerHistory {
     pub(super) running: Option<Running>,
     /// Set when a handler is found to have returned. It is the time of the last check that saw that handler running.
     returned: Option<Instant>,
@@ -50,7 +50,7 @@ struct Recurrence {
     _tracer: Option<Arc<Tracer>>,
 }
 
-impl Looks {
+impl HandlerHistory {
     /// Records the result of a check. Returns the signal of the running handler, or `None` if there is no handler or
     /// the process handles faults routinely.
     pub(super) fn record(&mut self, found: Option<Handler>, delivery: Option<u64>) -> Option<i32> {

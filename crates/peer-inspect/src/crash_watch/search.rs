@@ -6,7 +6,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::{Deadline, STOP_POLL};
 
 use super::observed::Delivery;
-use super::tracing::Look;
+use super::tracing::CheckDepth;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Proc, RunState, ThreadStatus, tracer};
 use crate::traced::{self, InHandler};
@@ -23,7 +23,7 @@ pub(super) struct Search {
     /// The thread in which the previous search found a handler.
     pub(super) last: Option<u32>,
     pub(super) may_trace: bool,
-    pub(super) look: Look,
+    pub(super) depth: CheckDepth,
 }
 
 impl Search {
@@ -60,7 +60,7 @@ impl Search {
                 // A `Gentle` check skips running threads that are not suspect. It therefore misses a handler that uses
                 // `SA_NODEFER` and keeps running, as Redis's does. Such a handler cannot be detected without stopping
                 // its thread.
-                None if self.look == Look::Gentle && !is_suspect(tid) => {}
+                None if self.depth == CheckDepth::Gentle && !is_suspect(tid) => {}
                 _ => unclear.push(tid),
             }
         }
@@ -109,7 +109,7 @@ impl Search {
             tid,
             registers,
             self.handled.get(&tid).map(Delivery::place),
-            self.look == Look::Thorough || self.last == Some(tid),
+            self.depth == CheckDepth::Thorough || self.last == Some(tid),
         )
     }
 }

@@ -13,9 +13,9 @@ use rustix::process::Signal;
 use tokio::sync::oneshot;
 
 use super::observed::Observed;
-use super::running::Looks;
+use super::running::HandlerHistory;
 use super::search::Search;
-use super::tracing::{Condition, Look};
+use super::tracing::{CheckDepth, Condition};
 use super::tracing::{Tracing, is_traceable};
 use crate::os::processes::{self, Seen};
 use crate::os::tracer::{Difference, Tracer};
@@ -28,7 +28,7 @@ pub struct CrashWatch {
     may_trace: bool,
     tracer: Option<Arc<Tracer>>,
     observed: Arc<Mutex<Observed>>,
-    looks: Mutex<Looks>,
+    history: Mutex<HandlerHistory>,
 }
 
 impl CrashWatch {
@@ -41,7 +41,7 @@ impl CrashWatch {
             stop.cause != StopCause::Exec || is_traceable(&processes::executable(pid))
         };
         let tracer = (tracing == Tracing::Lasting).then(|| Tracer::attach(pid, observe)).flatten();
-        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, looks: Mutex::default() }
+        Self { pid, may_trace: tracing != Tracing::Never, tracer, observed, history: Mutex::default() }
     }
 
     /// Whether a tracer was attached when the watch began.
@@ -61,8 +61,8 @@ impl CrashWatch {
 
     /// Checks whether any thread is running the handler of a crash signal. Returns `Suspect` if the check was
     /// inconclusive.
-    pub fn look_for_handler(&self, look: Look) -> Condition {
-        if look == Look::Thorough {
+    pub fn look_for_handler(&self, depth: CheckDepth) -> Condition {
+        if depth == CheckDepth::Thorough {
             // Let the tracer catch up first, because a thread may be stopped at a signal that the tracer has not
             // processed yet.
             self.catch_up();
@@ -75,13 +75,13 @@ impl CrashWatch {
         if is_complete && handled.is_empty() {
             return Condition::Healthy;
         }
-        let mut looks = self.looks.lock();
-        let last = looks.running.as_ref().map(|running| running.handler.tid);
-        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, look };
+        let mut history = self.history.lock();
+        let last = history.running.as_ref().map(|running| running.handler.tid);
+        let search = Search { pid: self.pid, handled, is_complete, last, may_trace: self.may_trace, depth };
         let found = match search.run() {
             InHandler::Yes(handler) => Some(handler).filter(|handler| !self.may_be_paused_in(handler, deliveries)),
             InHandler::Unknown
-                if looks.running.as_ref().is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
+                if history.running.as_ref().is_none_or(|running| running.last_seen.elapsed() < LOOK_AT_CRASH) =>
             {
                 return Condition::Suspect;
             }
@@ -92,9 +92,9 @@ impl CrashWatch {
             self.catch_up();
         }
         let delivery = found.as_ref().and_then(|handler| Some(search.handled.get(&handler.tid)?.number));
-        let signal = looks.record(found, delivery);
+        let signal = history.record(found, delivery);
         if self.may_trace && !is_complete {
-            looks.watch_for_recurrence(self.pid);
+            history.watch_for_recurrence(self.pid);
         }
         signal.map_or(Condition::Healthy, Condition::InCrashHandler)
     }
@@ -140,7 +140,7 @@ impl CrashWatch {
             other => matches!(other, Reason::Exited(_)),
         };
         let stuck =
-            self.looks.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
+            self.history.lock().running.take().filter(|running| *reason == Reason::Killed(running.handler.signal));
         let site = self.observed.lock().site.take().filter(|_| is_crash).or_else(|| stuck?.site)?;
         let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.

@@ -17,7 +17,7 @@ pub enum Tracing {
 
 /// How much a check for a crash may disturb the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Look {
+pub enum CheckDepth {
     /// Stops only a thread that shows a sign of a crash.
     Gentle,
     /// Also briefly stops the running threads of an untraced process. This can interrupt a system call, so use it only

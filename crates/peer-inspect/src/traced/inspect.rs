@@ -8,12 +8,12 @@ use peer_base::util::timeouts::{self, Deadline};
 
 use super::actor::{Actor, Progress, Spawned};
 use super::holders;
-use super::looks::Earlier;
 use super::memory::Memory;
 use super::module;
 use super::movement::{self, Watched};
 use super::progress::Baseline;
 use super::sample::Sample;
+use super::snapshots::Earlier;
 use super::sockets::Sockets;
 use super::tasks::{Task, Tasks};
 use super::thread::Thread;

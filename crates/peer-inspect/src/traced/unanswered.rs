@@ -13,15 +13,15 @@ use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
 
 use super::connections::{Connections, Tracked};
-use super::looks::{Looks, Past, UNANSWERED};
 use super::progress::Unchanged;
+use super::snapshots::{Past, RequestSnapshots, UNANSWERED};
 
 /// The interval between two readings of the connections. It is also the minimum interval between two snapshots of the
 /// nodes.
 const INTERVAL: Duration = Duration::from_millis(150);
 
 /// A weak reference to a test's snapshots, valid for as long as the test is watched.
-type Test = Weak<Mutex<Looks>>;
+type Test = Weak<Mutex<RequestSnapshots>>;
 
 struct Watched {
     /// The tests that have nodes on this machine, each with the process ids of those nodes.
@@ -36,7 +36,7 @@ static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 /// Watches the connections to the nodes of one test, until it is dropped.
 pub struct Watch {
     task: Option<tokio::task::AbortHandle>,
-    _looks: Arc<Mutex<Looks>>,
+    _snapshots: Arc<Mutex<RequestSnapshots>>,
 }
 
 impl fmt::Debug for Watch {
@@ -48,8 +48,8 @@ impl fmt::Debug for Watch {
 impl Watch {
     /// Starts watching. `pids` returns the process ids of the test's nodes on this machine.
     pub fn start(pids: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
-        let looks = Arc::new(Mutex::new(Looks::default()));
-        let test = Arc::downgrade(&looks);
+        let snapshots = Arc::new(Mutex::new(RequestSnapshots::default()));
+        let test = Arc::downgrade(&snapshots);
         let watch = async move {
             Deadline::after(UNANSWERED).passed().await;
             loop {
@@ -58,7 +58,7 @@ impl Watch {
             }
         };
         let is_off = setting::text("PEER_TRACE").is_some_and(|value| setting::is_off(&value));
-        Self { task: (!is_off).then(|| io_thread::spawn(watch).abort_handle()), _looks: looks }
+        Self { task: (!is_off).then(|| io_thread::spawn(watch).abort_handle()), _snapshots: snapshots }
     }
 }
 
@@ -85,8 +85,8 @@ fn announce(test: &Test, pids: Vec<u32>) {
 fn watch_all() {
     while let Some(tests) = watched_tests() {
         let (connections, now) = read_connections();
-        for (looks, pids) in tests.iter().filter_map(|(test, pids)| Some((test.upgrade()?, pids))) {
-            looks.lock().update(pids, (&connections, now), read_connections);
+        for (snapshots, pids) in tests.iter().filter_map(|(test, pids)| Some((test.upgrade()?, pids))) {
+            snapshots.lock().update(pids, (&connections, now), read_connections);
         }
         std::thread::sleep(INTERVAL);
     }
@@ -109,7 +109,7 @@ pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
 
 /// Returns the snapshots of the test that these nodes belong to. If several tests share these nodes, chooses the test
 /// that uses the largest number of them.
-fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
+fn snapshots_of(pids: &[u32]) -> Option<Arc<Mutex<RequestSnapshots>>> {
     let watched = WATCHED.lock();
     let shared = |known: &[u32]| known.iter().filter(|pid| pids.contains(pid)).count();
     let tests = watched.tests.iter().filter(|(test, known)| test.strong_count() > 0 && shared(known) > 0);
@@ -119,7 +119,7 @@ fn looks_at(pids: &[u32]) -> Option<Arc<Mutex<Looks>>> {
 /// Returns how long each thread of these nodes has gone without a voluntary context switch. The result is empty if no
 /// request has hung.
 pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
-    let mut unchanged = looks_at(pids).map(|looks| looks.lock().unchanged.clone()).unwrap_or_default();
+    let mut unchanged = snapshots_of(pids).map(|snapshots| snapshots.lock().unchanged.clone()).unwrap_or_default();
     if !unchanged.is_empty() {
         unchanged.update(pids.iter().copied());
     }
@@ -129,5 +129,5 @@ pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
 /// Returns the state of these nodes during an unanswered request, if that request lasted until shortly before
 /// `failed_at`.
 pub(super) fn past(pids: &[u32], connections: &[Tracked], failed_at: Instant) -> Option<Past> {
-    looks_at(pids)?.lock().past(connections, failed_at)
+    snapshots_of(pids)?.lock().past(connections, failed_at)
 }

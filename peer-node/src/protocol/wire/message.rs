@@ -9,7 +9,7 @@ use peer_base::util::buffers;
 use serde::{Deserialize, Serialize};
 
 use super::frame;
-use crate::api::barrier::{Members, Verdict};
+use crate::api::barrier::{BarrierOutcome, Members};
 use crate::api::codec::{self, Encoding};
 use crate::api::mailbox::Target;
 use crate::diag::panic::RemotePanic;
@@ -123,7 +123,7 @@ pub enum ToPeer<'a> {
     /// Answered with `Pong`.
     Ping,
     /// Tells the node the outcome of its wait at a barrier. Answers the `Arrive` message with the same `id`.
-    Barrier { id: u64, verdict: Verdict },
+    Barrier { id: u64, verdict: BarrierOutcome },
     /// Asks for the backtrace of the panic with the number `panic`. The reply's payload is the backtrace as text.
     Backtrace { seq: u64, panic: u64 },
     /// Asks where async functions are waiting. The reply's payload holds the name and source location of each function.

@@ -17,8 +17,8 @@ use peer_node::diag::error::Error;
 use super::super::address;
 use super::super::last_output::Tail;
 use super::file::Earlier;
-use super::look::{Interrupt, Look, Miss};
 use super::schedule::{PATIENCE, Schedule};
+use super::status::{Interrupt, Miss, ReadyStatus};
 use super::{check, http, port, probe, protocol, socket};
 use crate::api::options::{Exec, ReadyCondition, Request, Server, StartOptions, WaitBoot, abstract_name};
 use crate::net;
@@ -106,33 +106,33 @@ impl Attempts {
                 match probe::run(command, spawned, &Mutex::default(), interrupt).await {
                     // The probe cannot be executed yet. That is not an error, because the program may create the
                     // probe's executable.
-                    Look::Never { .. } => return Ok(()),
+                    ReadyStatus::Never { .. } => return Ok(()),
                     look => look,
                 }
             }
             ReadyCondition::Check(check) => interrupted(interrupt, check::call(check)).await,
         };
         match look {
-            Look::Ready | Look::Unclear(_) => refuse(
+            ReadyStatus::Ready | ReadyStatus::Unclear(_) => refuse(
                 "the readiness check succeeds before the program has started, so it may be reaching an earlier server"
                     .to_owned(),
                 "stop that server, or give the program a free port; the `ready` check must not succeed while your \
                  program is not running",
             ),
-            Look::Never { problem, hint } => refuse(problem, hint),
-            Look::NotYet(_) | Look::Ended => Ok(()),
+            ReadyStatus::Never { problem, hint } => refuse(problem, hint),
+            ReadyStatus::NotYet(_) | ReadyStatus::Ended => Ok(()),
         }
     }
 
     /// Makes one attempt, which has no time limit. A probe's output is collected in `printed`.
-    pub(super) async fn look(&self, printed: &Mutex<Tail>, interrupt: Interrupt<'_>) -> Look {
+    pub(super) async fn look(&self, printed: &Mutex<Tail>, interrupt: Interrupt<'_>) -> ReadyStatus {
         match &self.condition {
-            ReadyCondition::Spawned | ReadyCondition::Line(_) => Look::Ended,
+            ReadyCondition::Spawned | ReadyCondition::Line(_) => ReadyStatus::Ended,
             ReadyCondition::Tcp(at) => interrupted(interrupt, self.look_at_port(*at)).await,
             ReadyCondition::Http(url, status) => match &url.request {
                 Ok(request) => interrupted(interrupt, self.look_at_url(request, *status)).await,
                 // `verify` has already rejected an invalid URL.
-                Err(_) => Look::Ended,
+                Err(_) => ReadyStatus::Ended,
             },
             ReadyCondition::File(path) => self.look_at_file(&self.resolve(path), false),
             ReadyCondition::Unix(path) if abstract_name(path).is_some() => accepted(socket::connect(path)),
@@ -176,13 +176,13 @@ impl Attempts {
         }
     }
 
-    async fn look_at_port(&self, at: SocketAddr) -> Look {
-        let Err(error) = port::connect(self.options.endpoint(), at).await else { return Look::Ready };
+    async fn look_at_port(&self, at: SocketAddr) -> ReadyStatus {
+        let Err(error) = port::connect(self.options.endpoint(), at).await else { return ReadyStatus::Ready };
         self.find_listener(at, &format!("`Ready::TcpAt(Ipv6Addr::LOCALHOST, {})`", at.port())).await;
         self.not_connected(error)
     }
 
-    async fn look_at_url(&self, request: &Request, awaited: Option<u16>) -> Look {
+    async fn look_at_url(&self, request: &Request, awaited: Option<u16>) -> ReadyStatus {
         let (at, stream) = match http::connect(self.options.endpoint(), request).await {
             Ok(connected) => connected,
             Err(error) => {
@@ -192,9 +192,9 @@ impl Attempts {
                 return self.not_connected(error);
             }
         };
-        Look::NotYet(match http::get(stream, request).await {
+        ReadyStatus::NotYet(match http::get(stream, request).await {
             Ok(Ok(Status { code, .. })) if awaited.map_or(code / 100 == 2, |awaited| awaited == code) => {
-                return Look::Ready;
+                return ReadyStatus::Ready;
             }
             Ok(Ok(status @ Status { code, .. })) => Miss {
                 found: format!("the last status: {status}"),
@@ -222,8 +222,8 @@ impl Attempts {
         Some((expected, advice))
     }
 
-    fn not_connected(&self, error: String) -> Look {
-        Look::NotYet(Miss { advice: self.elsewhere.get().cloned(), ..refusal(error) })
+    fn not_connected(&self, error: String) -> ReadyStatus {
+        ReadyStatus::NotYet(Miss { advice: self.elsewhere.get().cloned(), ..refusal(error) })
     }
 
     /// Records a hint for the user if the server listens on the right port but on the wrong address. Two cases are
@@ -247,20 +247,20 @@ impl Attempts {
         }
     }
 
-    fn look_at_file(&self, path: &Path, needs_socket: bool) -> Look {
+    fn look_at_file(&self, path: &Path, needs_socket: bool) -> ReadyStatus {
         let found = match fs::metadata(path) {
             Ok(found) => found,
-            Err(error) => return Look::not_yet(error.to_string()),
+            Err(error) => return ReadyStatus::not_yet(error.to_string()),
         };
         if let Some(doubt) = self.earlier.as_ref().and_then(|earlier| earlier.doubt(path, &found)) {
-            return Look::not_yet(doubt);
+            return ReadyStatus::not_yet(doubt);
         }
         match found.file_type().is_socket().then(|| socket::connect(path)) {
-            None if needs_socket => Look::not_yet("the file is not a socket"),
+            None if needs_socket => ReadyStatus::not_yet("the file is not a socket"),
             // The socket may be meant for another user's clients. So unless the condition requires a socket, the
             // program counts as ready even if the origin has no permission to connect.
-            Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => Look::Ready,
-            connected => connected.map_or(Look::Ready, accepted),
+            Some(Err(error)) if !needs_socket && error.kind() == io::ErrorKind::PermissionDenied => ReadyStatus::Ready,
+            connected => connected.map_or(ReadyStatus::Ready, accepted),
         }
     }
 
@@ -281,15 +281,15 @@ impl Attempts {
     }
 }
 
-async fn interrupted(interrupt: Interrupt<'_>, look: impl Future<Output = Look>) -> Look {
+async fn interrupted(interrupt: Interrupt<'_>, look: impl Future<Output = ReadyStatus>) -> ReadyStatus {
     tokio::select! {
-        () = interrupt => Look::Ended,
+        () = interrupt => ReadyStatus::Ended,
         look = look => look,
     }
 }
 
-fn accepted(connected: Result<(), impl fmt::Display>) -> Look {
-    connected.map_or_else(|error| Look::NotYet(refusal(error)), |()| Look::Ready)
+fn accepted(connected: Result<(), impl fmt::Display>) -> ReadyStatus {
+    connected.map_or_else(|error| ReadyStatus::NotYet(refusal(error)), |()| ReadyStatus::Ready)
 }
 
 fn refusal(error: impl fmt::Display) -> Miss {

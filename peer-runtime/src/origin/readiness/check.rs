@@ -8,7 +8,7 @@ use peer_node::diag::panic;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
-use super::look::Look;
+use super::status::ReadyStatus;
 use crate::api::options::Check;
 use crate::diag::caveat::Doubt;
 
@@ -32,31 +32,32 @@ fn runtime() -> &'static Runtime {
 
 /// Calls the closure on a dedicated thread, which the closure may block. If this future is dropped, the call is
 /// cancelled at its next `await`.
-pub(super) async fn call(check: &Check) -> Look {
+pub(super) async fn call(check: &Check) -> ReadyStatus {
     let ((mut done, result), check) = (oneshot::channel(), check.clone());
     let spawned = threads::spawn_for_calls(THREAD, move || {
         let call = async {
             tokio::select! {
                 biased;
-                () = done.closed() => Look::Ended,
+                () = done.closed() => ReadyStatus::Ended,
                 found = check.call() => match found {
-                    Ok(None) => Look::Ready,
-                    Ok(Some(answer)) => Look::Unclear(Doubt::UnclearAnswer { wait: format!("`Ready::Check`, {check},"), answer }),
-                    Err(last) => Look::not_yet(format!("its last result: {}", truncate::start(&last, QUOTED))),
+                    Ok(None) => ReadyStatus::Ready,
+                    Ok(Some(answer)) => ReadyStatus::Unclear(Doubt::UnclearAnswer { wait: format!("`Ready::Check`, {check},"), answer }),
+                    Err(last) => ReadyStatus::not_yet(format!("its last result: {}", truncate::start(&last, QUOTED))),
                 },
             }
         };
-        let look = catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| Look::Never {
-            problem: format!("{check} panicked: {}", panic::caught(payload).message()),
-            hint: "the check must not panic: return `false`, `None` or an `Err` while the program is not ready. If \
+        let look =
+            catch_unwind(AssertUnwindSafe(|| runtime().block_on(call))).unwrap_or_else(|payload| ReadyStatus::Never {
+                problem: format!("{check} panicked: {}", panic::caught(payload).message()),
+                hint: "the check must not panic: return `false`, `None` or an `Err` while the program is not ready. If \
                 the check uses a client that has its own runtime, call that client inside \
                 `tokio::task::spawn_blocking`",
-        });
+            });
         // The send fails if the call was cancelled.
         let _ = done.send(look);
     });
     if let Err(error) = spawned {
-        return Look::not_yet(format!("cannot start a thread for the closure: {error}"));
+        return ReadyStatus::not_yet(format!("cannot start a thread for the closure: {error}"));
     }
-    result.await.unwrap_or(Look::Ended)
+    result.await.unwrap_or(ReadyStatus::Ended)
 }

@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 
 use super::super::last_output::Tail;
 use super::attempts::Attempts;
-use super::look::Miss;
 use super::probe;
 use super::schedule::Schedule;
+use super::status::Miss;
 use crate::api::options::ReadyCondition;
 use crate::diag::boot::BootPhase;
 

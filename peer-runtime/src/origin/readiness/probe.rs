@@ -10,7 +10,7 @@ use peer_node::protocol::link::reader::Reader;
 use rustix::io::Errno;
 
 use super::super::last_output::Tail;
-use super::look::{Interrupt, Look};
+use super::status::{Interrupt, ReadyStatus};
 use crate::api::options::Exec;
 use crate::process::client::Spawned;
 
@@ -24,14 +24,14 @@ pub(super) async fn run(
     spawned: io::Result<Spawned>,
     tail: &Mutex<Tail>,
     mut interrupt: Interrupt<'_>,
-) -> Look {
-    let failed = |how: String| Look::not_yet(format!("its last run: {how}"));
+) -> ReadyStatus {
+    let failed = |how: String| ReadyStatus::not_yet(format!("its last run: {how}"));
     let Spawned { process, stdin, console, .. } = match spawned {
         Ok(spawned) => spawned,
         Err(error) => {
             let problem = format!("cannot execute the probe {command}: {error}");
             let retry = || failed(format!("cannot execute it: {error}"));
-            return hint_if_lasting(&error).map_or_else(retry, |hint| Look::Never { problem, hint });
+            return hint_if_lasting(&error).map_or_else(retry, |hint| ReadyStatus::Never { problem, hint });
         }
     };
     drop(stdin);
@@ -72,8 +72,8 @@ pub(super) async fn run(
         io_thread::within(Deadline::after(GONE), async { tokio::join!(process.gone(), drained) }).await;
     }
     match status {
-        _ if is_interrupted => Look::Ended,
-        Some(Reason::Exited(0)) => Look::Ready,
+        _ if is_interrupted => ReadyStatus::Ended,
+        Some(Reason::Exited(0)) => ReadyStatus::Ready,
         Some(how) => failed(format!("{how}{}", quote(tail))),
         None => failed("its exit status is unknown".to_owned()),
     }

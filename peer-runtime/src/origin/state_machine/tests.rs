@@ -8,7 +8,7 @@ const GRACE: Duration = Duration::from_secs(7);
 const ABORTED: Reason = Reason::Killed(6);
 const WAITED: Event = Event::Waited { is_suspended: false, is_ending: false };
 const HEALTHY: Event = Event::Examined(Condition::Healthy);
-const EXAMINE: Action = Action::Examine(Look::Thorough);
+const EXAMINE: Action = Action::Examine(CheckDepth::Thorough);
 const KILL: [Action; 2] = [Action::Kill, Action::Wait(FIRST_CHECK)];
 const ENDING_REQUESTS: [Request; 4] =
     [Request::Stop(Reason::Stopped), Request::Stop(Reason::ScopeEnded), Request::Kill, Request::Signal(Signal::Kill)];
@@ -105,7 +105,7 @@ fn a_suspicion_without_an_exit_is_no_crash() {
 #[test]
 fn requests_are_delivered_in_order_each_after_its_own_examination() {
     let mut machine = running();
-    assert_eq!(machine.handle(Event::Requested(Request::Signal(Signal::Hup))), [Action::Examine(Look::Gentle)]);
+    assert_eq!(machine.handle(Event::Requested(Request::Signal(Signal::Hup))), [Action::Examine(CheckDepth::Gentle)]);
     assert_eq!(machine.handle(Event::Requested(Request::Confirm)), []);
     assert_eq!(machine.handle(HEALTHY), [Action::Signal(Signal::Hup), EXAMINE]);
     assert_eq!(machine.handle(HEALTHY), [Action::Confirm]);

@@ -15,7 +15,7 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
 use peer_inspect::{CrashWatch, Tracing};
-use peer_keeper::wire::{Condition, CrashedChild, Exit, LeakedProcess, Look, ProcessEvent, ProcessRequest};
+use peer_keeper::wire::{CheckDepth, Condition, CrashedChild, Exit, LeakedProcess, ProcessEvent, ProcessRequest};
 use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
@@ -134,7 +134,7 @@ impl Process {
 
     /// Checks whether the process itself is exiting or has exited. For a local process this asks the kernel, which
     /// knows before the keeper does.
-    pub(crate) fn condition(&self, look: Look) -> Condition {
+    pub(crate) fn condition(&self, depth: CheckDepth) -> Condition {
         if self.has_ended() || !self.is_here() {
             return if self.has_ended() { Condition::Ending } else { Condition::Healthy };
         }
@@ -148,7 +148,7 @@ impl Process {
         // A crash has three stages: the signal is pending, the handler runs, and the process exits. Check them in that
         // order, so that a crash that advances during the checks is not missed.
         let is_suspect = os::awaits_crash_signal(self.pid, self.is_traced()) && !self.is_stopped();
-        let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(look));
+        let of_handler = self.crash_watch.get().map_or(Condition::Healthy, |watch| watch.look_for_handler(depth));
         if matches!(of_handler, Condition::InCrashHandler(_)) {
             return of_handler;
         }
@@ -161,13 +161,13 @@ impl Process {
     }
 
     /// Like [`condition`](Self::condition), but on another host it asks the relay.
-    pub(crate) async fn ask_condition(&self, look: Look) -> Condition {
+    pub(crate) async fn ask_condition(&self, depth: CheckDepth) -> Condition {
         if self.is_here() || self.has_ended() {
-            return self.condition(look);
+            return self.condition(depth);
         }
         let (sender, answer) = oneshot::channel();
         self.examining.lock().push_back(sender);
-        self.keeper.request(self.tag, ProcessRequest::Examine(look));
+        self.keeper.request(self.tag, ProcessRequest::Examine(depth));
         io_thread::within(Deadline::after(EXAMINED), answer).await.and_then(Result::ok).unwrap_or(Condition::Unknown)
     }
 

@@ -4,7 +4,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use peer_node::api::barrier::{Members, Verdict};
+use peer_node::api::barrier::{BarrierOutcome, Members};
 use peer_node::api::codec::Encoding;
 use peer_node::api::mailbox::Target;
 use peer_node::protocol::wire::message::{self, BootSpec, Connect, Function, Refusal, ToOrigin, ToPeer};
@@ -64,7 +64,7 @@ fn the_frames_to_a_node_are_unchanged() {
         b"\x03\0\x01m\x01t\x01",
     );
     pin([ToPeer::Halt, ToPeer::Shutdown, ToPeer::Input, ToPeer::EndOfInput, ToPeer::Ping], b"\x04\x05\x06\x07\x08");
-    pin(ToPeer::Barrier { id: 1, verdict: Verdict::Passed }, b"\x09\x01\0");
+    pin(ToPeer::Barrier { id: 1, verdict: BarrierOutcome::Passed }, b"\x09\x01\0");
     pin(ToPeer::Backtrace { seq: 1, panic: 2 }, b"\x0a\x01\x02");
     pin(ToPeer::Places { seq: 1 }, b"\x0b\x01");
     pin(ToPeer::IsCaught { seq: 1, location: "l" }, b"\x0c\x01\x01l");

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
-use peer_node::api::barrier::{AnswerFn, Broken, Members, Verdict, Who};
+use peer_node::api::barrier::{AnswerFn, BarrierOutcome, Broken, Members, Who};
 use peer_node::diag::error::Break;
 use tokio::task::AbortHandle;
 
@@ -12,7 +12,7 @@ const ROOM: usize = 65_536;
 
 /// The outcomes to deliver to waiting participants, each with its callback. The caller delivers them after it has
 /// released its locks.
-pub(super) type Answers = Vec<(AnswerFn, Verdict)>;
+pub(super) type Answers = Vec<(AnswerFn, BarrierOutcome)>;
 
 /// The barriers of a scope that have at least one waiting participant.
 #[derive(Default)]
@@ -60,7 +60,7 @@ impl Drop for Timer {
 }
 
 impl Meeting {
-    pub(super) fn answers(self, verdict: &Verdict) -> Answers {
+    pub(super) fn answers(self, verdict: &BarrierOutcome) -> Answers {
         self.waiting.into_iter().map(|waiting| (waiting.answer, verdict.clone())).collect()
     }
 
@@ -86,7 +86,7 @@ impl Table {
     /// Returns the outcomes to deliver, or an empty list while the barrier is still waiting.
     pub(super) fn arrive(&mut self, name: &str, members: Members, one: Waiting, nodes: &[&str]) -> Answers {
         if let Some(refused) = self.refusal(&one.who, name, members) {
-            return vec![(one.answer, Verdict::Broken(refused))];
+            return vec![(one.answer, BarrierOutcome::Broken(refused))];
         }
         let at = self.find(name).unwrap_or_else(|at| {
             self.meetings.insert(at, (name.to_owned(), Meeting { members, waiting: Vec::new() }));
@@ -98,7 +98,7 @@ impl Table {
         if disagreement.is_none() && !meeting.is_complete(nodes) {
             return Vec::new();
         }
-        let verdict = disagreement.map_or(Verdict::Passed, Verdict::Broken);
+        let verdict = disagreement.map_or(BarrierOutcome::Passed, BarrierOutcome::Broken);
         self.meetings.remove(at).1.answers(&verdict)
     }
 

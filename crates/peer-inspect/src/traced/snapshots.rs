@@ -1,4 +1,4 @@
-//! Takes snapshots ("looks") of all nodes of a test while one of the test's requests is unanswered. A snapshot contains
+//! Takes snapshots of all nodes of a test while one of the test's requests is unanswered. A snapshot contains
 //! the nodes' sockets and thread counters. It also contains a heap copy of each node that uses hyper, because hyper
 //! drops a request's handler when the client gives up.
 
@@ -57,7 +57,7 @@ pub(super) struct Past {
     pub(super) memories: BTreeMap<u32, Earlier>,
 }
 
-struct Look {
+struct RequestSnapshot {
     at: Instant,
     reason: RequestId,
     sockets: BTreeMap<u32, Sockets>,
@@ -67,9 +67,9 @@ struct Look {
 
 /// The snapshots of one test's nodes.
 #[derive(Default)]
-pub(super) struct Looks {
+pub(super) struct RequestSnapshots {
     /// The last two snapshots for one request, possibly followed by the first snapshot for the next request.
-    looks: Vec<Look>,
+    snapshots: Vec<RequestSnapshot>,
     /// `next` is when the next snapshot for the same request is due. `rested` is when the pause after the last snapshot
     /// ends. No snapshot is taken before `rested`, except for the second snapshot of a request.
     next: Option<Instant>,
@@ -79,7 +79,7 @@ pub(super) struct Looks {
     pub(super) unchanged: Unchanged,
 }
 
-impl Looks {
+impl RequestSnapshots {
     /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads their current state.
     pub(super) fn update(
         &mut self,
@@ -89,21 +89,22 @@ impl Looks {
     ) {
         let mut requests: Vec<_> = requests(connections).collect();
         self.ignored.retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
-        let last = self.looks.last().and_then(|look| requests.iter().find(|(id, _)| *id == look.reason)).copied();
+        let last =
+            self.snapshots.last().and_then(|snapshot| requests.iter().find(|(id, _)| *id == snapshot.reason)).copied();
         if last.is_some_and(|(_, seen)| seen.at + KEPT < now) {
-            self.looks.clear();
+            self.snapshots.clear();
         }
         // If the client has abandoned the request of the last snapshot, the test is probably about to fail. The failure
         // report needs that request's snapshots, so do not let an older request replace them.
         let abandoned = last.filter(|(_, seen)| seen.at < now && seen.request.status != Status::Answered);
-        let abandoned = abandoned.filter(|_| !self.looks.is_empty()).map(|(_, seen)| seen.request.sent_at);
+        let abandoned = abandoned.filter(|_| !self.snapshots.is_empty()).map(|(_, seen)| seen.request.sent_at);
         requests.retain(|(id, seen)| {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
             seen.at == now && seen.age() >= UNANSWERED && is_newer && !self.ignored.contains(id)
         });
         // It takes two snapshots to show progress. So a request's second snapshot has priority, and is taken without a
         // pause.
-        let is_single = self.looks.len() % 2 == 1;
+        let is_single = self.snapshots.len() % 2 == 1;
         let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
         requests
             .sort_by_key(|(id, seen)| std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at)));
@@ -123,10 +124,10 @@ impl Looks {
                 continue;
             };
             self.unchanged.update(pids.iter().copied());
-            let mut look = Look { at: now, reason, sockets, memories: BTreeMap::new() };
+            let mut snapshot = RequestSnapshot { at: now, reason, sockets, memories: BTreeMap::new() };
             // Copy the node that received the request first, before the other nodes use up the memory budget.
             for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
-                look.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
+                snapshot.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
             }
             let (connections, after) = read_again();
             self.rested = Some(after + ((after - now) * TIMES_COST).min(LONGEST_REST));
@@ -136,26 +137,26 @@ impl Looks {
                 .any(|(id, it)| (id, it.at) == (reason, after) && it.request.status >= status)
             {
                 self.next = Some(after + seen.age() / PART_OF_AGE);
-                self.add(look);
+                self.add(snapshot);
             }
             return;
         }
     }
 
-    fn add(&mut self, look: Look) {
-        let kept = match &self.looks[..] {
-            [.., last] if last.reason == look.reason => self.looks.len() - 1..self.looks.len(),
+    fn add(&mut self, snapshot: RequestSnapshot) {
+        let kept = match &self.snapshots[..] {
+            [.., last] if last.reason == snapshot.reason => self.snapshots.len() - 1..self.snapshots.len(),
             [first, second, ..] if first.reason == second.reason => 0..2,
             _ => 0..0,
         };
-        self.looks = self.looks.drain(kept).chain([look]).collect();
+        self.snapshots = self.snapshots.drain(kept).chain([snapshot]).collect();
     }
 
     /// Copies a node's heap. Returns `None` if the node needs no copy, and `Some(None)` if the copy does not fit in the
     /// budget.
     fn copy(&mut self, pid: u32, status: Status, reason: RequestId) -> Option<Option<Arc<Memory>>> {
         let (ceiling, memory) = (ceiling(status, trace_setting(pid))?, Memory::of(pid).ok()?);
-        let earlier = self.looks.iter().rev().find_map(|look| look.memories.get(&pid)?.clone());
+        let earlier = self.snapshots.iter().rev().find_map(|snapshot| snapshot.memories.get(&pid)?.clone());
         // Check the budget before calling `cancels_requests`, because that function loads the server's symbols, which
         // also takes memory.
         let room = if earlier.is_some() && budget::left(budget::TOTAL) > 0 { ceiling } else { budget::left(ceiling) };
@@ -167,8 +168,8 @@ impl Looks {
         }
         let copy = memory.copied(ceiling, earlier.as_deref()).or_else(|| {
             // Free memory by dropping all snapshots except the last one for this request, and then retry.
-            let last = self.looks.pop().filter(|last| last.reason == reason);
-            let has_freed = !std::mem::replace(&mut self.looks, last.into_iter().collect()).is_empty();
+            let last = self.snapshots.pop().filter(|last| last.reason == reason);
+            let has_freed = !std::mem::replace(&mut self.snapshots, last.into_iter().collect()).is_empty();
             has_freed.then(|| Memory::of(pid).ok()?.copied(ceiling, earlier.as_deref())).flatten()
         });
         Some(copy.map(Arc::new))
@@ -177,7 +178,7 @@ impl Looks {
     /// Returns the state of the nodes during an unanswered request, if that request lasted until shortly before
     /// `failed_at`.
     pub(super) fn past(&self, connections: &[Tracked], failed_at: Instant) -> Option<Past> {
-        let [older, newer] = self.looks.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
+        let [older, newer] = self.snapshots.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
         requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.until + RELATED)?;
         let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
             let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());

@@ -5,7 +5,7 @@ use std::pin::Pin;
 
 use crate::diag::caveat::Doubt;
 
-pub(super) enum Look {
+pub(super) enum ReadyStatus {
     Ready,
     /// The program counts as ready, with a warning.
     Unclear(Doubt),
@@ -19,7 +19,7 @@ pub(super) enum Look {
     Ended,
 }
 
-impl Look {
+impl ReadyStatus {
     pub(super) fn not_yet(found: impl Into<String>) -> Self {
         Self::NotYet(Miss::new(found))
     }
