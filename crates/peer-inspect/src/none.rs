@@ -123,7 +123,7 @@ pub struct Watch;
 
 impl Watch {
     /// Returns a watch that samples nothing.
-    pub fn start(_: impl Fn() -> Vec<u32> + Send + 'static) -> Self {
+    pub fn start(_: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> Self {
         Self
     }
 }

@@ -2,6 +2,7 @@
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 mod blocked_call;
+pub(crate) mod cpu_time;
 mod map;
 mod motion;
 mod ptrace;
@@ -18,5 +19,5 @@ pub(crate) use peer_base::os::procfs::Proc;
 pub(crate) use peer_base::os::*;
 pub(crate) use ptrace::{Stop, StopCause};
 pub(crate) use signal_frame::{SignalFrame, returns_from_handler};
-pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, tcp_counters};
+pub(crate) use tcp_info::{Flow, TcpCounters, connection_addresses, socket_inode, tcp_counters};
 pub(crate) use thread::{RunState, ThreadStatus, read_memory, waiting_at};

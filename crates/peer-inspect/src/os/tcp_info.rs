@@ -73,6 +73,12 @@ fn option<const WORDS: usize>(descriptor: RawFd, name: libc::c_int) -> Option<[u
     (status == 0).then_some(value)
 }
 
+/// Returns the inode number of a socket, which identifies it even if its descriptor is duplicated or reused.
+pub(crate) fn socket_inode(descriptor: RawFd) -> Option<u64> {
+    // SAFETY: `fstat` only reads, so it is harmless if the descriptor has been closed or reused.
+    rustix::fs::fstat(unsafe { BorrowedFd::borrow_raw(descriptor) }).ok().map(|stat| stat.st_ino)
+}
+
 /// Returns the local and the remote address of a connected socket. The socket may be in any network namespace.
 pub(crate) fn connection_addresses(descriptor: RawFd) -> Option<(SocketAddr, SocketAddr)> {
     // SAFETY: the calls below only read, so they are harmless if the descriptor has been closed or reused.

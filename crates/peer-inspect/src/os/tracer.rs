@@ -5,6 +5,7 @@
 mod alarm;
 mod blocking;
 mod repeat;
+mod rounds;
 mod session;
 mod shared;
 mod sleeps;
@@ -80,6 +81,14 @@ impl Tracer {
         self.requests.send(request).ok()?;
         self.shared.alarm.set(Duration::ZERO);
         answer.recv_timeout(limit + READ).ok()
+    }
+}
+
+impl Drop for Tracer {
+    fn drop(&mut self) {
+        // Close the channel, and then wake the tracing thread so that it notices.
+        self.requests = mpsc::channel().0;
+        self.shared.alarm.set(Duration::ZERO);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tracks the TCP connections of this process, and the unanswered requests on them.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::os::fd::RawFd;
 use std::time::{Duration, Instant};
 
 use super::exchange::{self, Exchange, Request, Status};
@@ -54,6 +55,8 @@ impl Seen {
 }
 
 pub(super) struct Connections {
+    /// The sockets of this process when they were last listed.
+    descriptors: Vec<RawFd>,
     /// The open connections, keyed by socket inode.
     open: BTreeMap<u64, (Exchange, Tracked)>,
     closed: VecDeque<Tracked>,
@@ -61,16 +64,20 @@ pub(super) struct Connections {
 
 impl Connections {
     pub(super) const fn new() -> Self {
-        Self { open: BTreeMap::new(), closed: VecDeque::new() }
+        Self { descriptors: Vec::new(), open: BTreeMap::new(), closed: VecDeque::new() }
     }
 
-    /// Reads the counters of all connections. Returns the time of that reading.
+    /// Lists the sockets again, so that [`update`](Self::update) finds new connections.
+    pub(super) fn list(&mut self) {
+        self.descriptors = Proc::Own.sockets().into_iter().map(|(descriptor, _)| descriptor).collect();
+    }
+
+    /// Reads the counters of the listed connections. Returns the time of that reading.
     pub(super) fn update(&mut self) -> Instant {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
-        // Duplicated descriptors share an inode.
-        let sockets: BTreeMap<_, _> = Proc::Own.sockets().into_iter().map(|(fd, inode)| (inode, fd)).collect();
-        for (inode, descriptor) in sockets {
+        for &descriptor in &self.descriptors {
             let Some(counters) = os::tcp_counters(descriptor) else { continue };
+            let Some(inode) = os::socket_inode(descriptor).filter(|it| !self.open.contains_key(it)) else { continue };
             let new = || {
                 let (local, remote) = os::connection_addresses(descriptor)?;
                 let endpoint = Endpoint::new(local, remote);

@@ -11,6 +11,7 @@ use peer_base::util::timeouts::Deadline;
 use super::alarm::Alarm;
 use super::blocking;
 use super::repeat::{Repair, Repeat};
+use super::rounds::{Rounds, THREADS_IN_TURN};
 use super::shared::{Difference, Facts, HaltRequest, TracerState};
 use super::sleeps::Sleep;
 use crate::os::processes::Seen;
@@ -18,14 +19,8 @@ use crate::os::procfs::Proc;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
-use crate::os::{CRASH_SIGNALS, motion};
+use crate::os::{CRASH_SIGNALS, cpu_time, motion};
 
-/// The interval between the tracer's periodic checks ("rounds"). Each round checks for missed stops and records which
-/// threads are blocked. A repeated system call can exceed its time-out by up to this interval.
-const ROUND: Duration = Duration::from_millis(50);
-/// How many threads are sampled per round, in round-robin order. The threads that usually receive signals are sampled
-/// in every round, in addition to this number.
-const THREADS_IN_TURN: usize = 4;
 /// The maximum number of faults, such as SIGSEGV, that a thread may handle before a round passes without a fault. Above
 /// this limit, the tracer detaches from the thread for the duration [`REST`].
 const FAULTS: u32 = 100;
@@ -112,22 +107,22 @@ impl Session {
 
     /// Handles stops and requests until the process has exited or the tracer has detached from it.
     pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<HaltRequest>) {
-        let (mut next_round, mut alarm_at) = (Instant::now() + ROUND, None);
+        let (mut rounds, mut alarm_at) = (Rounds::new(Instant::now()), None);
         while !self.is_refused {
             let now = Instant::now();
-            if next_round <= now {
+            if rounds.next(self.is_urgent()) <= now {
                 // If the session is over, leave the loop. The tracing thread then exits, which detaches the remaining
                 // idle threads without waking them.
-                if !self.round() {
+                if !self.round(rounds.begin(now, cpu_time::of_process(self.pid), self.threads.len())) {
                     break;
                 }
-                next_round = now + ROUND;
             }
             for (tid, repeat) in &mut self.repeats {
                 if repeat.deadline().is_some_and(|deadline| deadline <= now) {
                     repeat.expire(*tid);
                 }
             }
+            let next_round = rounds.next(self.is_urgent());
             let due = self.repeats.values().filter_map(Repeat::deadline).fold(next_round, Instant::min);
             if alarm_at.replace(due) != Some(due) {
                 alarm.set(due.saturating_duration_since(Instant::now()));
@@ -141,7 +136,10 @@ impl Session {
                     alarm_at = None;
                     continue;
                 }
-                Err(mpsc::TryRecvError::Disconnected) if !self.is_leaving => self.leave(None),
+                Err(mpsc::TryRecvError::Disconnected) if !self.is_leaving => {
+                    self.leave(None);
+                    continue;
+                }
                 Err(_) => {}
             }
             match ptrace::wait() {
@@ -183,8 +181,15 @@ impl Session {
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }
 
+    /// Whether rounds must be frequent even if the process is idle. That is so while the session has work to finish,
+    /// and for a thread whose next system call will probably be interrupted again.
+    fn is_urgent(&self) -> bool {
+        let is_exposed = || self.threads.values().any(|thread| thread.is_exposed);
+        !self.is_quiet || self.is_leaving || self.rest_ends.is_some() || is_exposed()
+    }
+
     /// Runs the periodic checks of one round. Returns false if the session is over.
-    fn round(&mut self) -> bool {
+    fn round(&mut self, samples_threads: bool) -> bool {
         self.handle_pending();
         (self.signals, self.ignored) = (0, 0);
         if std::mem::replace(&mut self.is_quiet, true) && self.is_leaving && self.repeats.is_empty() {
@@ -203,7 +208,7 @@ impl Session {
         for (tid, thread) in &mut self.threads {
             thread.faults =
                 if thread.faults.0 == thread.faults.1 { (0, 0) } else { (thread.faults.0, thread.faults.0) };
-            if Call::CAN_REPEAT && (*tid == self.pid || thread.is_exposed || in_turn.contains(tid)) {
+            if samples_threads && Call::CAN_REPEAT && (*tid == self.pid || thread.is_exposed || in_turn.contains(tid)) {
                 thread.sleep.observe(*tid);
             }
         }
