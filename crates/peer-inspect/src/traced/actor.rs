@@ -75,12 +75,25 @@ pub(super) enum Holding {
     /// The address of a resource inside a message that is queued in the actor's channel. An example is the `oneshot`
     /// sender through which the message is to be answered.
     Queued(u64),
+    /// The address of a resource that the actor's memory shows, but that its source code seems to have dropped or moved.
+    /// The source code can mislead, so the actor is not named as the holder, but is not ruled out as one either.
+    Doubtful(u64),
     /// The address of the state shared by all streams of an HTTP/2 connection. The same actor also holds the socket.
     Multiplexer(u64),
     /// The actor holds the receiver of a channel with queued messages. `received` counts the messages received so far.
     UnreadMessages {
         received: u64,
     },
+}
+
+impl Holding {
+    /// Converts a holding of a variable that may have been dropped or moved.
+    pub(super) fn doubted(self) -> Option<Self> {
+        match self {
+            Self::Sure(Resource::Memory(address)) | Self::Queued(address) => Some(Self::Doubtful(address)),
+            _ => None,
+        }
+    }
 }
 
 impl Actor {

@@ -240,6 +240,14 @@ impl<'a> Graph<'a> {
                 stuck.get(&holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
             }
         }
+        // That includes the holders that only their source code rules out, because a guess must not make a proof.
+        for (id, actor) in self.actors() {
+            for held in &actor.holds {
+                let Holding::Doubtful(address) = held else { continue };
+                let key = Key::Local(id.0, Resource::Memory(*address));
+                stuck.get(&id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+            }
+        }
         let mut free = BTreeSet::new();
         while let Some(key) = next.pop() {
             free.insert(key);

@@ -45,6 +45,13 @@ pub(super) fn complete(
     if actor.is_in_runtime || !actor.is_in_block_on() {
         actor.holds.extend(tasks.map(|tasks| tasks.held_by(thread)).unwrap_or_default());
     }
+    let released = released(actor, thread);
+    actor.holds.retain(|held| !matches!(held, Holding::Doubtful(lock) if released.contains(lock)));
+}
+
+/// Returns values that include the address of the lock, if the thread has released one to wait on a condition variable.
+fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
+    if actor.waits_for(WaitKind::Event) { thread.words_of_callee() } else { &[] }
 }
 
 /// Guesses which threads hold an awaited resource when no variable reveals the holder. That happens if a guard is a
@@ -72,8 +79,7 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
     for (thread, actor) in threads.iter().zip(actors).filter(|(_, actor)| may_hold(actor)) {
         // Exclude two false matches: a lock that the thread itself waits for, and a lock that it released to wait on a
         // condition variable.
-        let own = actor.awaited_address();
-        let released = if actor.waits_for(WaitKind::Event) { thread.words_of_callee() } else { &[] };
+        let (own, released) = (actor.awaited_address(), released(actor, thread));
         let words = thread.words.iter().filter(|word| awaited.contains(word) && Some(**word) != own);
         let held: BTreeSet<u64> = words.filter(|word| !released.contains(word)).copied().collect();
         actor.holds.extend(held.into_iter().map(Holding::Guess));

@@ -170,7 +170,7 @@ fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample
             sample.branches.iter().flat_map(Actor::resources).filter(|it| !matches!(it, Resource::Memory(_)));
         actor.holds.extend(connections.chain([Resource::Memory(task.address)]).map(Holding::Sure));
         let all = sample.branches.iter().flat_map(|branch| &branch.holds);
-        actor.holds.extend(all.filter(|held| matches!(held, Holding::Queued(_))));
+        actor.holds.extend(all.filter(|held| matches!(held, Holding::Queued(_) | Holding::Doubtful(_))));
     }
 }
 
@@ -205,8 +205,8 @@ fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
 fn is_same(before: &[Actor], after: &[Actor]) -> bool {
     let is_same = |(a, b): (&Actor, &Actor)| {
         let is_there = Arc::ptr_eq(&a.frames, &b.frames) || a.frames.is_empty() && b.frames.is_empty();
-        // Ignore queued messages, because other actors add to the channel even while this actor is stuck.
-        let is_own = |held: &&Holding| !matches!(held, Holding::Queued(_));
+        // Ignore queued messages and moved values, because other actors change them even while this actor is stuck.
+        let is_own = |held: &&Holding| !matches!(held, Holding::Queued(_) | Holding::Doubtful(_));
         is_there && a.waits == b.waits && a.holds.iter().filter(is_own).eq(b.holds.iter().filter(is_own))
     };
     before.len() == after.len() && before.iter().zip(after).all(is_same)

@@ -23,6 +23,7 @@ use entries::Entries;
 pub(super) use library::{BOUNDED_CHANNELS, PARKING_LOCKS};
 use library::{TaskLayout, Unreadable};
 use plan::{Plan, Plans, Role};
+use source_code::Use;
 use types::Types;
 use variables::Variable;
 use walk::{Interned, Walk};
@@ -180,12 +181,15 @@ impl Tasks<'_> {
                 let mut memory = self.memory.reader();
                 if let Some(address) = variable.address(call, |at| memory.word(at)) {
                     let plan = plans.of(variable.of, Role::Owned);
-                    let may_be_gone = variable.was_called && !library::survives_calls(plans.types.get(variable.of));
+                    let survives_calls = library::survives_calls(plans.types.get(variable.of));
                     let held = Walk::new(plans, interned, memory, base).holdings(plan, address);
-                    // Keep sockets even if the variable may have been consumed. A stale socket is harmless, because its
-                    // closed descriptor matches no connection.
-                    let is_socket = |held: &Holding| matches!(held, Holding::Sure(Resource::Socket(_)));
-                    all.extend(held.into_iter().filter(|held| !may_be_gone || is_socket(held)));
+                    all.extend(held.into_iter().filter_map(|held| match (variable.used, held) {
+                        // Keep a socket even if a call may have consumed it. A stale socket is harmless, because its
+                        // closed descriptor matches no connection.
+                        (Use::Kept, _) | (Use::Called, Holding::Sure(Resource::Socket(_))) => Some(held),
+                        (Use::Called, _) if survives_calls => Some(held),
+                        (Use::Called | Use::Moved, _) => held.doubted(),
+                    }));
                 }
             }
         }

@@ -94,6 +94,15 @@ fn a_cycle_of_locks_is_a_deadlock_unless_something_can_end_it() {
 }
 
 #[test]
+fn a_guess_from_the_source_code_makes_no_deadlock() {
+    let doubting = |line, waits: &[Wait]| Actor { holds: vec![Holding::Doubtful(1)], ..actor(line, waits, &[]) };
+    let own = actor(1, &[lock(1)], &[Resource::Memory(1)]);
+    assert_eq!(cycles(&[doubting(1, &[lock(1)])]), [], "it may have dropped its guard");
+    assert_eq!(cycles(&[own.clone(), doubting(2, &[])]), [], "the other one may still have its guard");
+    assert_eq!(cycles(&[own, doubting(2, &[lock(1)])]), [(vec![1], None)], "both are stuck");
+}
+
+#[test]
 fn a_cycle_leads_over_connections() {
     let first = [actor(1, &[io(101)], &[socket(TEST), Resource::Memory(7)]), actor(4, &[lock(7)], &[socket(103)])];
     // The same address in another node is a different lock.

@@ -68,6 +68,8 @@ pub(super) enum Step {
     Carrier(&'static Plan),
     /// The receiver of a channel: the layout of its queue, and the plan for reading one message.
     Messages(Queue, &'static Plan),
+    /// A variable that the source code seems to have dropped or moved.
+    Doubtful(&'static Plan),
 }
 
 pub(super) struct Plans {
@@ -133,16 +135,20 @@ impl Plans {
             let captured = &self.types.get(future.members[0].of).members;
             for local in locals.members.iter().filter(|local| local.name != "__awaitee") {
                 let is_shadowed = locals.members.iter().filter(|it| it.name == local.name).count() > 1;
-                if !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name)) {
-                    continue;
-                }
+                let is_dropped = !is_shadowed && code.as_ref().is_some_and(|code| code.drops(local.name));
                 // An async function starts by moving its arguments into other variables, so the original argument slots
                 // are stale.
                 let is_argument =
                     future.name.starts_with("{async_fn") && captured.iter().any(|it| it.offset == local.offset);
-                let is_kept = !is_argument && code.as_ref().is_some_and(|code| !code.moves(local.name));
-                let of = self.types.get(local.of);
-                self.add((local.offset, of), if is_kept { Role::Owned } else { Role::Moved }, DEPTH, steps);
+                let is_moved = code.as_ref().filter(|_| !is_argument).map(|code| code.moves(local.name));
+                if is_dropped || is_moved == Some(true) {
+                    steps.push((local.offset, Step::Doubtful(self.of(local.of, Role::Owned))));
+                }
+                let role = if is_moved == Some(false) { Role::Owned } else { Role::Moved };
+                if !is_dropped {
+                    let of = self.types.get(local.of);
+                    self.add((local.offset, of), role, DEPTH, steps);
+                }
             }
         }
         if let Some(awaited) = awaited {

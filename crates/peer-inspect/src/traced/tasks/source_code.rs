@@ -1,4 +1,7 @@
-//! Scans a server's source code for facts that its debug information does not contain.
+//! Guesses from a server's source code whether a variable was moved or dropped. Debug information does not say so.
+//!
+//! A guess selects the holder that a chain of waits names, and can withdraw a deadlock. It never establishes one: see
+//! [`Holding::Doubtful`](crate::traced::actor::Holding::Doubtful).
 
 use std::ops::RangeInclusive;
 
@@ -47,7 +50,7 @@ pub(crate) fn is_moved(source: &str, name: &str, lines: RangeInclusive<u64>) -> 
     use_of(&used.collect::<Vec<_>>().join("\n"), name, 1..=u64::MAX) == Use::Moved
 }
 
-/// Whether the variable `name` is certain to have been dropped when the last of these lines runs. That is the case if
+/// Whether the variable `name` seems to have been dropped when the last of these lines runs. That is the case if
 /// an enclosing block calls `drop` on the variable, and no later statement mentions the variable. Blocks are inferred
 /// from the indentation.
 pub(crate) fn is_dropped(source: &str, name: &str, lines: RangeInclusive<u64>) -> bool {

@@ -11,12 +11,11 @@ use crate::traced::thread::Call;
 /// The DWARF register numbers of the stack pointer and the frame pointer.
 const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
 
-/// A live local variable of a waiting function. It is in scope, and has not been dropped or moved.
+/// A local variable that is in scope in a waiting function.
 pub(super) struct Variable {
     pub(super) of: Id,
-    /// Whether a method was called on the variable. Such a call may have consumed it, like a `commit` that takes
-    /// `self`.
-    pub(super) was_called: bool,
+    /// What the source code seems to have done with the variable.
+    pub(super) used: Use,
     /// The base register of the variable's address, as an index into [`Call::registers`].
     register: usize,
     /// The first offset is added to the base register. For each further offset, the address so far is dereferenced and
@@ -25,7 +24,7 @@ pub(super) struct Variable {
 }
 
 impl Variable {
-    /// Returns the live variables of the stack frame `call`. `base` is the load base of the executable in the process.
+    /// Returns the variables of the stack frame `call`. `base` is the load base of the executable in the process.
     pub(super) fn all(entries: &mut Entries, call: &Call, base: u64) -> Option<Vec<Self>> {
         let (function, line) = (entries.at_address(call.start.checked_sub(base)?)?, call.users_line?);
         let frame = frame_register(&function)?;
@@ -35,15 +34,12 @@ impl Variable {
         let source = fs::read_to_string(file).ok()?;
         let variable = |entry: &DwarfEntry| {
             let declared = entry.number(gimli::DW_AT_decl_line)?.max(first_line);
-            let used = source_code::use_of(&source, entry.name(), declared + 1..=line.into());
-            Self::of(entry, frame)
-                .filter(|_| used != Use::Moved)
-                .map(|it| Self { was_called: used == Use::Called, ..it })
+            Self::of(entry, frame, source_code::use_of(&source, entry.name(), declared + 1..=line.into()))
         };
         Some(in_scope.iter().filter_map(variable).collect())
     }
 
-    fn of(entry: &DwarfEntry, frame: usize) -> Option<Self> {
+    fn of(entry: &DwarfEntry, frame: usize, used: Use) -> Option<Self> {
         let (mut register, mut offsets) = (frame, Vec::new());
         for operation in entry.location()? {
             match operation {
@@ -59,7 +55,7 @@ impl Variable {
                 _ => return None,
             }
         }
-        Some(Self { of: entry.reference(gimli::DW_AT_type)?, was_called: false, register, offsets })
+        Some(Self { of: entry.reference(gimli::DW_AT_type)?, used, register, offsets })
     }
 
     /// Computes the variable's address in `call`. `word` reads the pointer at a given address.

@@ -113,6 +113,12 @@ impl<'a> Walk<'a> {
                 });
                 self.holds.extend(queued);
             }
+            Step::Doubtful(plan) => {
+                let holds = self.holds.len();
+                self.value(plan, at, *around);
+                let held = self.holds.split_off(holds);
+                self.holds.extend(held.into_iter().filter_map(Holding::doubted));
+            }
             Step::Known(meaning, name) => self.known(*meaning, name, at, around)?,
             Step::Enum((offset, size), variants) => {
                 let tag = self.memory.number(at.wrapping_add(*offset), *size)?;
