@@ -1,6 +1,6 @@
 //! Collects evidence of a crash from the `ptrace` stops of a traced process.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::os::unix::process::ExitStatusExt;
 
 use peer_base::diag::crash_report::CrashReport;
@@ -22,7 +22,7 @@ pub(super) struct Observed {
     pub(super) site: Option<Site>,
     /// For each thread id, the latest crash signal that was delivered to a handler. Such a signal need not be fatal,
     /// since some runtimes handle faults and continue.
-    pub(super) handled: BTreeMap<u32, Delivery>,
+    pub(super) handled: HashMap<u32, Delivery>,
     /// The total number of crash signals that were delivered to handlers.
     pub(super) deliveries: u64,
 }

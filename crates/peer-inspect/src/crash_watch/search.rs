@@ -1,6 +1,6 @@
 //! Searches a process for a thread that is inside the handler of a crash signal.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use peer_base::util::timeouts::{Deadline, STOP_POLL};
@@ -9,6 +9,7 @@ use super::observed::Delivery;
 use super::tracing::CheckDepth;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Proc, RunState, ThreadStatus, tracer};
+use crate::sort;
 use crate::traced::{self, InHandler};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.
@@ -17,7 +18,7 @@ const HALTED: Duration = Duration::from_millis(200);
 pub(super) struct Search {
     pub(super) pid: u32,
     /// The crash signals that a tracer saw being delivered to handlers, keyed by thread id.
-    pub(super) handled: BTreeMap<u32, Delivery>,
+    pub(super) handled: HashMap<u32, Delivery>,
     /// Whether the tracer has seen every signal. If so, `handled` is complete.
     pub(super) is_complete: bool,
     /// The thread in which the previous search found a handler.
@@ -37,7 +38,7 @@ impl Search {
             true => self.handled.keys().copied().collect(),
             false => Proc::of(self.pid).threads().collect(),
         };
-        tids.sort_by_key(|tid| Some(*tid) != self.last);
+        sort::by_key(&mut tids, |tid| Some(*tid) != self.last);
         // Check both the installed handlers and the blocked signals, since either sign of a running handler can be
         // absent. With `SA_NODEFER`, the handler does not block its signal. With `SA_RESETHAND`, the handler is
         // uninstalled when it starts.

@@ -4,7 +4,8 @@
 //! begins its own wait again afterwards. Any test may stop a shared node at any time, and a tracer stops a thread for
 //! each signal. So the tracer reports each stop to [`discount`], and [`Counters`] subtracts those waits.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use peer_base::os::procfs::Proc;
@@ -18,7 +19,7 @@ const SPIN: Duration = Duration::from_millis(25);
 const BRIEF_WAITS: i64 = 16;
 
 /// For each thread id, the number of waits that this process has caused.
-static CAUSED: Mutex<BTreeMap<u32, i64>> = Mutex::new(BTreeMap::new());
+static CAUSED: LazyLock<Mutex<HashMap<u32, i64>>> = LazyLock::new(Mutex::default);
 
 /// Records a stop of a thread. Call it before the thread resumes. `is_woken` means that the thread would not have woken
 /// up without a tracer, and so waits once more if it was asleep.

@@ -1,6 +1,6 @@
 //! A common model for threads and tasks: their source location, what they wait for, and what they hold.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) use peer_base::diag::hang::WaitKind;
@@ -10,7 +10,7 @@ use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 
 /// The number of a node's threads and tasks for each value of [`Actor::spawned`]. Running tasks are counted too.
-pub(super) type Spawned = BTreeMap<u64, usize>;
+pub(super) type Spawned = HashMap<u64, usize>;
 
 /// A participant in the wait-for graph. It is a thread that runs user code, one branch of a task (such as an arm of a
 /// `select!`), or a library future that carries requests over a connection.
@@ -35,7 +35,7 @@ pub(super) struct Actor {
     pub(super) progress: Progress,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) enum Progress {
     /// No progress was observed.
     #[default]
@@ -55,7 +55,7 @@ pub(super) struct Wait {
 }
 
 /// A resource in a node that one actor holds and another actor may wait for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Resource {
     /// The address of a lock, a channel or a task.
     Memory(u64),

@@ -1,11 +1,12 @@
 //! Follows a wait through the wait-for graph, until the chain ends or reaches a cycle.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 
 use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party};
 
 use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
+use crate::sort;
 
 /// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
 /// possible holders.
@@ -24,12 +25,12 @@ pub(super) struct Chains<'a> {
     pub(super) graph: &'a Graph<'a>,
     pub(super) cycles: Vec<Cycle>,
     /// Maps each member of a cycle to the cycle's index in `cycles`.
-    pub(super) members: BTreeMap<Id, usize>,
+    pub(super) members: HashMap<Id, usize>,
 }
 
 impl<'a> Chains<'a> {
     pub(super) fn of(graph: &'a Graph<'a>) -> Self {
-        let mut chains = Self { graph, cycles: Vec::new(), members: BTreeMap::new() };
+        let mut chains = Self { graph, cycles: Vec::new(), members: HashMap::new() };
         for (cycle, way_out) in graph.cycles() {
             chains.members.extend(cycle.iter().map(|(id, _)| (*id, chains.cycles.len())));
             let members: Vec<Party> = cycle.iter().filter_map(|(id, _)| chains.party(*id, None)).collect();
@@ -47,11 +48,11 @@ impl<'a> Chains<'a> {
     /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`. Returns at most
     /// `UNORDERED` values.
     fn distinct(&self, actors: impl Iterator<Item = Id>, known: &[Party]) -> Vec<Party> {
-        let mut seen = BTreeSet::new();
+        let mut seen = HashSet::new();
         let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
         let mut all: Vec<Party> = parties.filter_map(|id| self.party(id, None)).collect();
         all.retain(|party| !known.iter().any(|it| it.is_alike(party)));
-        all.sort();
+        sort::by_key(&mut all, Party::clone);
         all.dedup_by(|a, b| a.is_alike(b));
         all.truncate(UNORDERED);
         all

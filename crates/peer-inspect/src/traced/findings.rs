@@ -1,6 +1,6 @@
 //! Analyses a snapshot of the threads, tasks and connections of all nodes, to find the reasons for a hang.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use peer_base::diag::hang::{Activity, Chain, Hang, Request};
 
@@ -18,7 +18,7 @@ mod tests;
 pub(super) struct Findings {
     pub(super) hang: Hang,
     /// The reasons why each actor is of interest. Each text completes the phrase "a task that ...".
-    pub(super) marks: BTreeMap<Id, Vec<&'static str>>,
+    pub(super) marks: HashMap<Id, Vec<&'static str>>,
 }
 
 impl Findings {
@@ -73,7 +73,7 @@ impl Findings {
     fn add_stalls_and_suspects(&mut self, chains: &Chains<'_>) {
         // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without
         // comparing strings.
-        let mut seen = BTreeMap::new();
+        let mut seen = HashMap::new();
         for (id, actor) in chains.graph.actors().filter(|(_, actor)| !actor.frames.is_empty()) {
             let is_stalled = matches!(actor.progress, Progress::Spins | Progress::BlocksRuntime);
             if !is_stalled && (actor.progress != Progress::None || !actor.is_contended() && !actor.leaves_messages()) {

@@ -1,13 +1,14 @@
 //! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to the actors that own
 //! the other end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 
 use peer_base::diag::hang::{Link, WayOut};
 use peer_base::diag::node_id::NodeId;
 
 use super::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
 use super::sockets::{Endpoint, Socket, Sockets};
+use crate::sort;
 
 /// A snapshot of a node's actors and sockets.
 #[derive(Clone, Copy)]
@@ -24,7 +25,7 @@ pub(super) type Id = (usize, usize);
 type Ring = Vec<(Id, Edge)>;
 
 /// A resource that an actor can wait for, with the index of the resource's node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Key {
     Local(usize, Resource),
     /// One end of a connection, or a listener. For HTTP/2, the last field selects a stream.
@@ -52,13 +53,13 @@ pub(super) struct Holder {
 pub(super) struct Graph<'a> {
     pub(super) nodes: &'a [NodeState<'a>],
     /// Maps each connection end to its node's index, its socket, and whether the node has accepted the connection.
-    endpoints: BTreeMap<Endpoint, (usize, Socket, bool)>,
-    multiplexers: BTreeMap<(usize, u64), Endpoint>,
+    endpoints: HashMap<Endpoint, (usize, Socket, bool)>,
+    multiplexers: HashMap<(usize, u64), Endpoint>,
     /// The holders of each resource, most likely first. There may be several, because a dropped guard can still be
     /// visible in memory.
-    holders: BTreeMap<Key, Vec<Holder>>,
-    /// The first outgoing edge of each actor that has one.
-    waiters: BTreeMap<Id, Edge>,
+    holders: HashMap<Key, Vec<Holder>>,
+    /// The first outgoing edge of each actor that has one, ordered by actor.
+    waiters: Vec<(Id, Edge)>,
 }
 
 impl<'a> Graph<'a> {
@@ -84,7 +85,7 @@ impl<'a> Graph<'a> {
         graph.waiters = edges.into_iter().filter_map(|(id, edges)| Some((id, *edges.first()?))).collect();
         graph.actors().for_each(|(id, _)| graph.add_holder(id));
         let mut holders = std::mem::take(&mut graph.holders);
-        holders.iter_mut().for_each(|(key, all)| all.sort_by_key(|holder| graph.order(*key, holder)));
+        holders.iter_mut().for_each(|(key, all)| sort::by_key(all, |holder| graph.order(*key, holder)));
         Self { holders, ..graph }
     }
 
@@ -138,7 +139,7 @@ impl<'a> Graph<'a> {
 
     /// Returns the sort key that puts the most likely holder of a resource first.
     fn order(&self, key: Key, holder: &Holder) -> impl Ord + use<> {
-        let (actor, edge) = (self.actor(holder.id), self.waiters.get(&holder.id));
+        let (actor, edge) = (self.actor(holder.id), edge_of(&self.waiters, holder.id));
         let stream = actor.resources().find_map(|it| if let Resource::Stream(_, id) = it { Some(id) } else { None });
         let is_connection = matches!(key, Key::Endpoint(..));
         (
@@ -178,7 +179,7 @@ impl<'a> Graph<'a> {
     /// lock, come first. Waits for I/O come last.
     pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
         let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
-        waits.sort();
+        sort::by_key(&mut waits, |wait| *wait);
         let edge = |(kind, resource)| match kind {
             WaitKind::Io => self.endpoint(id.0, resource).and_then(|(from, stream)| self.across(from, stream)),
             _ => Some(Edge { key: Key::Local(id.0, resource), link: Link::Holds(kind), from: None }),
@@ -197,15 +198,15 @@ impl<'a> Graph<'a> {
 
     /// Returns all cycles, each with the event that could break it. Cycles that nothing can break come first.
     pub(super) fn cycles(&self) -> Vec<(Ring, Option<WayOut>)> {
-        let (mut cycles, mut seen) = (Vec::new(), BTreeSet::new());
+        let (mut cycles, mut seen) = (Vec::new(), HashSet::new());
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
             let stuck = self.stuck(tolerated);
-            for start in stuck.keys() {
+            for start in &stuck {
                 let next = |(_, edge): &(Id, Edge)| {
                     let holder = self.holders(edge.key).first()?.id;
-                    Some((holder, *stuck.get(&holder)?))
+                    Some((holder, edge_of(&stuck, holder)?))
                 };
-                let walk = std::iter::successors(Some((*start, stuck[start])), next);
+                let walk = std::iter::successors(Some(*start), next);
                 let path: Vec<_> = walk.take_while(|(id, _)| seen.insert(*id)).collect();
                 let repeated = path.last().and_then(next);
                 if let Some(at) = path.iter().position(|(id, _)| repeated.is_some_and(|(it, _)| it == *id)) {
@@ -221,23 +222,23 @@ impl<'a> Graph<'a> {
     /// cycle is not a deadlock, because a pending request would show up as unread data.
     fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
         let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
-        let readers: BTreeSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
+        let readers: HashSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
         readers.iter().any(|end| readers.contains(&end.other()))
     }
 
     /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout, still counts as
     /// endless if its `WayOut` is less than or equal to `tolerated`.
-    fn stuck(&self, tolerated: Option<WayOut>) -> BTreeMap<Id, Edge> {
+    fn stuck(&self, tolerated: Option<WayOut>) -> Vec<(Id, Edge)> {
         let mut stuck = self.waiters.clone();
-        stuck.retain(|id, _| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
+        stuck.retain(|(id, _)| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
         // A resource may become free if one of its holders can continue. The actors that wait for that resource can
         // then continue too.
-        let (mut next, mut behind) = (Vec::new(), BTreeMap::<Key, Vec<Key>>::new());
-        for key in stuck.values().map(|edge| edge.key).collect::<BTreeSet<_>>() {
+        let (mut next, mut behind) = (Vec::new(), HashMap::<Key, Vec<Key>>::new());
+        for key in stuck.iter().map(|(_, edge)| edge.key).collect::<HashSet<_>>() {
             let mut holders = self.holders(key).iter().filter(|holder| !holder.is_reader).peekable();
             next.extend(holders.peek().is_none().then_some(key));
             for holder in holders {
-                stuck.get(&holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+                edge_of(&stuck, holder.id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
             }
         }
         // That includes the holders that only their source code rules out, because a guess must not make a proof.
@@ -245,17 +246,22 @@ impl<'a> Graph<'a> {
             for held in &actor.holds {
                 let Holding::Doubtful(address) = held else { continue };
                 let key = Key::Local(id.0, Resource::Memory(*address));
-                stuck.get(&id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
+                edge_of(&stuck, id).map_or(&mut next, |edge| behind.entry(edge.key).or_default()).push(key);
             }
         }
-        let mut free = BTreeSet::new();
+        let mut free = HashSet::new();
         while let Some(key) = next.pop() {
             free.insert(key);
             next.extend(behind.remove(&key).unwrap_or_default());
         }
-        stuck.retain(|_, edge| !free.contains(&edge.key));
+        stuck.retain(|(_, edge)| !free.contains(&edge.key));
         stuck
     }
+}
+
+/// Finds the edge of an actor in a list that is ordered by actor.
+fn edge_of(waiters: &[(Id, Edge)], id: Id) -> Option<Edge> {
+    waiters.binary_search_by_key(&id, |(id, _)| *id).ok().map(|at| waiters[at].1)
 }
 
 /// Returns what else could end an actor's wait if the resource that it mainly waits for never becomes available.

@@ -1,6 +1,6 @@
 //! Finds out which lock, channel or connection a thread waits for, and which ones it holds.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 
 use super::actor::{Actor, Holding, Resource, Wait, WaitKind};
 use super::memory::Memory;
@@ -61,7 +61,7 @@ fn released<'a>(actor: &Actor, thread: &'a Thread) -> &'a [u64] {
 /// The first entries of `actors` correspond to `threads`.
 pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
     let is_guessed = |it: &&Actor| it.waits_for(WaitKind::Lock) || it.waits_for(WaitKind::Join);
-    let mut awaited: BTreeSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();
+    let mut awaited: HashSet<u64> = actors.iter().filter(is_guessed).filter_map(Actor::awaited_address).collect();
     for actor in &*actors {
         // If a task seems to hold the lock that it waits for, do not count it as the holder. Its memory may still
         // contain the bytes of an earlier, dropped guard for the same lock.
@@ -81,7 +81,7 @@ pub(super) fn guess(actors: &mut [Actor], threads: &[&Thread]) {
         // condition variable.
         let (own, released) = (actor.awaited_address(), released(actor, thread));
         let words = thread.words.iter().filter(|word| awaited.contains(word) && Some(**word) != own);
-        let held: BTreeSet<u64> = words.filter(|word| !released.contains(word)).copied().collect();
+        let held: HashSet<u64> = words.filter(|word| !released.contains(word)).copied().collect();
         actor.holds.extend(held.into_iter().map(Holding::Guess));
     }
 }

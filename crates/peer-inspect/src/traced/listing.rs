@@ -1,6 +1,6 @@
 //! Lists all threads and tasks of a node, for the files that are saved when a test fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 
 use super::actor::Actor;
 use super::inspect::Inspection;
@@ -15,7 +15,7 @@ pub(super) fn stacks<'a>(
 ) -> Vec<Stack> {
     // Identical tasks share one allocation of frames, so thousands of them can be grouped by pointer, without comparing
     // strings.
-    let mut alike = BTreeMap::new();
+    let mut alike = HashMap::new();
     for (at, actor) in actors.iter().enumerate().filter(|(_, actor)| !actor.frames.is_empty()) {
         alike.entry((actor.frames.as_ptr(), marks(at))).or_insert((actor, 0)).1 += 1;
     }

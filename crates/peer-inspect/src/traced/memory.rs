@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use super::budget::Chunk;
 use crate::os::Proc;
+use crate::sort;
 
 /// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK` for scanning a heap.
 const BLOCK: usize = 1 << 10;
@@ -48,7 +49,7 @@ impl Memory {
             copy.push((start, chunk));
             ControlFlow::Continue(())
         });
-        copy.sort_by_key(|(start, _)| *start);
+        sort::by_key(&mut copy, |(start, _)| *start);
         scanned.is_continue().then_some(Self { copy, ..self })
     }
 
@@ -98,7 +99,7 @@ impl Memory {
         };
         let parts: Vec<&str> = text.split(" rw-p 00000000 00:00 ").collect();
         let mut heaps: Vec<_> = parts.windows(2).filter_map(|pair| heap(pair[0], pair[1])).collect();
-        heaps.sort_by_key(|(used, _)| *used);
+        sort::by_key(&mut heaps, |(used, _)| *used);
         heaps
     }
 

@@ -1,6 +1,6 @@
 //! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the same executable.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use peer_base::diag::hang::Missing;
 
@@ -35,13 +35,13 @@ pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
 
 /// Returns one actor of each kind that the node has spawned. Actors that serve clients are excluded, because they come
 /// and go. So are actors whose socket was opened after the node's sockets were read.
-fn background<'a>(node: &NodeState<'a>) -> BTreeMap<u64, &'a Actor> {
+fn background<'a>(node: &NodeState<'a>) -> HashMap<u64, &'a Actor> {
     let is_passing = |resource| match resource {
         Resource::Socket(descriptor) => (node.sockets.open.get(&descriptor))
             .is_none_or(|it| !it.is_listener && node.sockets.listener(it.endpoint.local).is_some()),
         _ => false,
     };
-    let mut kinds: BTreeMap<_, _> = node.actors.iter().map(|actor| (actor.spawned, actor)).collect();
+    let mut kinds: HashMap<_, _> = node.actors.iter().map(|actor| (actor.spawned, actor)).collect();
     kinds.retain(|spawned, actor| *spawned != 0 && !actor.is_handler && !actor.resources().any(is_passing));
     kinds
 }

@@ -1,7 +1,7 @@
 //! Watches the threads and tasks of a node, to determine whether each makes progress, waits, spins, or blocks its
 //! runtime.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -175,7 +175,7 @@ fn lend_connections(users: &[&Thread], threads: &mut [Actor], task: Task, sample
 }
 
 fn read_again(tasks: Option<&Tasks<'_>>, all: &mut [Watched], pace: &mut Pace) {
-    let mut groups: BTreeMap<_, Vec<&mut Watched>> = BTreeMap::new();
+    let mut groups: HashMap<_, Vec<&mut Watched>> = HashMap::new();
     for watched in all {
         let TaskSample { is_running, is_scheduled, branches } = &watched.first;
         let place = branches.first().map(|it| (it.frames.as_ptr(), it.is_contended(), it.leaves_messages()));

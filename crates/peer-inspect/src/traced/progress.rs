@@ -1,11 +1,12 @@
 //! Reads the counters of a node's threads over time: before its stacks are sampled, and while its tasks are watched.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use peer_base::util::timeouts::{Deadline, PROGRESS};
 
 use crate::os::{self, Counters, Proc};
+use crate::sort;
 
 /// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
 /// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls
@@ -36,7 +37,7 @@ impl Pace {
     pub(super) fn new(tids: impl Iterator<Item = u32>, has_runnable_task: bool) -> Self {
         let mut all: Vec<_> = tids.filter_map(|tid| Some((tid, Counters::of(tid)?))).collect();
         let may_spin = has_runnable_task || all.iter().any(|(_, it)| it.may_spin());
-        all.sort_by_key(|(_, it)| std::cmp::Reverse((it.may_spin(), it.cpu_time)));
+        sort::by_key(&mut all, |(_, it)| std::cmp::Reverse((it.may_spin(), it.cpu_time)));
         let threads = all.iter().take(if may_spin { BUSIEST } else { 0 }).map(|(tid, _)| *tid).collect();
         Self { threads, deadline: Deadline::after(STARVED), was_busy: false, taken: 0, idle: 0 }
     }
@@ -84,7 +85,7 @@ impl Pace {
 /// Records how long each thread has gone without a voluntary context switch. Maps each thread id to two values: the
 /// first reading of the counters after the thread's last such switch, and the thread's stack pointer if it is blocked.
 #[derive(Clone, Default)]
-pub(super) struct Unchanged(BTreeMap<u32, (Counters, Option<u64>)>);
+pub(super) struct Unchanged(HashMap<u32, (Counters, Option<u64>)>);
 
 impl Unchanged {
     pub(super) fn is_empty(&self) -> bool {
@@ -105,7 +106,7 @@ impl Unchanged {
 
 /// The state of a node's threads when their stacks were sampled.
 #[derive(Default)]
-pub(super) struct Baseline(BTreeMap<u32, History>);
+pub(super) struct Baseline(HashMap<u32, History>);
 
 #[derive(Clone, Copy)]
 pub(super) struct History {

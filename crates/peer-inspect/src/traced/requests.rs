@@ -10,6 +10,7 @@ use super::connections::{Seen, Tracked};
 use super::exchange::Status;
 use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
+use crate::sort;
 
 /// A request younger than this is not reported, because it may simply still be in progress.
 const YOUNGEST: Duration = Duration::from_millis(150);
@@ -90,7 +91,9 @@ impl Clients<'_> {
         let is_open = |seen: &Seen| seen.at == self.read_at;
         // Rank young pending requests last, because a busy test always has requests in progress.
         let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
-        seen.sort_by_key(|(.., seen)| (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at)));
+        sort::by_key(&mut seen, |(.., seen)| {
+            (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at))
+        });
         let of_test = seen.into_iter().take(FOLLOWED).filter_map(|(own, node, seen)| {
             let edge = chains.graph.across(own, None);
             let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;

@@ -1,6 +1,6 @@
 //! A snapshot of several nodes. Their stacks are unwound on first use.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -120,7 +120,7 @@ impl Sampled {
     /// Finds missing threads and tasks by comparing nodes that run the same executable and were inspected completely.
     /// A node is not compared if it was sampled at a moment that hides some of its work.
     fn missing(&self, states: &[NodeState<'_>], all: &[Inspection]) -> Vec<Missing> {
-        let mut executables = BTreeMap::<_, Vec<_>>::new();
+        let mut executables = HashMap::<_, Vec<_>>::new();
         for (((node, threads), state), inspection) in self.threads().zip(states).zip(all) {
             let is_awake = |tid| node.sample.awake.contains(&tid);
             let is_unclear = threads.iter().any(|thread| thread.tid.is_some_and(is_awake) && thread.hides_its_work());

@@ -2,7 +2,7 @@
 //! the nodes' sockets and thread counters. It also contains a heap copy of each node that uses hyper, because hyper
 //! drops a request's handler when the client gives up.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,6 +16,7 @@ use super::module::Module;
 use super::progress::Unchanged;
 use super::sockets::{Endpoint, Sockets};
 use crate::os::Proc;
+use crate::sort;
 
 /// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
@@ -53,16 +54,16 @@ pub(super) enum Earlier {
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
 pub(super) struct Past {
     pub(super) at: Instant,
-    pub(super) sockets: BTreeMap<u32, Sockets>,
-    pub(super) memories: BTreeMap<u32, Earlier>,
+    pub(super) sockets: HashMap<u32, Sockets>,
+    pub(super) memories: HashMap<u32, Earlier>,
 }
 
 struct RequestSnapshot {
     at: Instant,
     reason: RequestId,
-    sockets: BTreeMap<u32, Sockets>,
+    sockets: HashMap<u32, Sockets>,
     /// The heap copy of each process, or `None` if it did not fit in the memory budget.
-    memories: BTreeMap<u32, Option<Arc<Memory>>>,
+    memories: HashMap<u32, Option<Arc<Memory>>>,
 }
 
 /// The snapshots of one test's nodes.
@@ -75,7 +76,7 @@ pub(super) struct RequestSnapshots {
     next: Option<Instant>,
     rested: Option<Instant>,
     /// The requests that need no snapshot, because they were not sent to a node or have been answered.
-    ignored: BTreeSet<RequestId>,
+    ignored: HashSet<RequestId>,
     pub(super) unchanged: Unchanged,
 }
 
@@ -106,8 +107,9 @@ impl RequestSnapshots {
         // pause.
         let is_single = self.snapshots.len() % 2 == 1;
         let completes = |id: RequestId| is_single && last.is_some_and(|(reason, _)| reason == id);
-        requests
-            .sort_by_key(|(id, seen)| std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at)));
+        sort::by_key(&mut requests, |(id, seen)| {
+            std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at))
+        });
         let mut sockets = None;
         for (reason, seen) in requests {
             let is_repeated = last.is_some_and(|(id, _)| id == reason);
@@ -124,7 +126,7 @@ impl RequestSnapshots {
                 continue;
             };
             self.unchanged.update(pids.iter().copied());
-            let mut snapshot = RequestSnapshot { at: now, reason, sockets, memories: BTreeMap::new() };
+            let mut snapshot = RequestSnapshot { at: now, reason, sockets, memories: HashMap::new() };
             // Copy the node that received the request first, before the other nodes use up the memory budget.
             for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
                 snapshot.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
@@ -194,7 +196,7 @@ fn requests(connections: &[Tracked]) -> impl Iterator<Item = (RequestId, Seen)> 
 }
 
 /// Returns the pid of the node that serves the other end of one of the test's connections.
-fn server(sockets: &BTreeMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
+fn server(sockets: &HashMap<u32, Sockets>, own: Endpoint) -> Option<u32> {
     sockets.iter().find(|(_, sockets)| sockets.serves(own.other())).map(|(pid, _)| *pid)
 }
 

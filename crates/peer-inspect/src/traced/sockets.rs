@@ -1,13 +1,13 @@
 //! The TCP sockets of a process.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
 use std::os::fd::RawFd;
 
 use crate::os::procfs::{Proc, TcpRow, TcpState};
 
 /// One end of a connection. A listener has no remote address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Endpoint {
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
@@ -50,8 +50,8 @@ impl Sockets {
 
     /// Returns the sockets of several processes. The kernel's TCP table is slow to read, so it is read only once per
     /// network namespace.
-    pub(super) fn of_all(pids: &[u32]) -> BTreeMap<u32, Self> {
-        let mut tables = BTreeMap::new();
+    pub(super) fn of_all(pids: &[u32]) -> HashMap<u32, Self> {
+        let mut tables = HashMap::new();
         let of = |&pid: &u32| {
             let descriptors = Proc::of(pid).sockets();
             if descriptors.is_empty() {

@@ -14,7 +14,7 @@ mod types;
 mod variables;
 mod walk;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use addr2line::gimli::{self, Operation};
@@ -49,7 +49,7 @@ pub(super) struct TaskTypes {
     interned: Interned,
     /// Maps a code address in the executable file to the local variables in scope there. It covers the addresses at
     /// which threads were found waiting.
-    variables: BTreeMap<u64, Vec<Variable>>,
+    variables: HashMap<u64, Vec<Variable>>,
     /// The task layouts, keyed by the address of the task's `poll` function. A layout is `None` until a task of that
     /// type is found.
     layouts: BTreeMap<u64, Option<Result<TaskLayout, Unreadable>>>,
@@ -61,7 +61,7 @@ impl TaskTypes {
         types.unrecognised.extend(recognition::missing_functions(&functions));
         let polls = functions.iter().filter(|(_, path)| path.starts_with(tokio::POLL.as_bytes()));
         let layouts = polls.map(|(poll, _)| (*poll, None)).collect();
-        Self { plans: Plans::new(types, root), interned: Interned::new(), variables: BTreeMap::new(), layouts }
+        Self { plans: Plans::new(types, root), interned: Interned::new(), variables: HashMap::new(), layouts }
     }
 
     fn layout(&mut self, poll: u64) -> Option<Result<TaskLayout, Unreadable>> {
@@ -122,7 +122,7 @@ impl Tasks<'_> {
                 types.plans.types.unrecognised.insert(Unrecognised { loss: Loss::Tasks, path: tokio::CELL })
             }
         };
-        let (mut tasks, mut vtables) = (Vec::new(), BTreeMap::new());
+        let (mut tasks, mut vtables) = (Vec::new(), HashMap::new());
         let header = {
             let mut types = self.types.lock();
             types.header().and_then(|header| header.map_err(|why| note(&mut types, why)).ok())

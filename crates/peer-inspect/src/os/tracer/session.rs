@@ -1,7 +1,7 @@
 //! The main loop of a tracing thread. It resumes each stopped thread so that the thread behaves as it would without a
 //! tracer.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -37,7 +37,7 @@ pub(super) struct Session {
     lasting: Option<(Arc<TracerState>, Observer)>,
     threads: BTreeMap<u32, Thread>,
     /// The interrupted system calls that are being repeated, by thread id.
-    repeats: BTreeMap<u32, Repeat>,
+    repeats: HashMap<u32, Repeat>,
     /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the tracer to attach.
     is_held: bool,
     /// Whether each thread is detached at its next stop.

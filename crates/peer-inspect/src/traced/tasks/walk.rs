@@ -1,6 +1,6 @@
 //! Reads one future from the memory of a process. The process keeps running, so any value may be garbage.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use peer_base::diag::stack_frame::StackFrame;
@@ -20,7 +20,7 @@ const QUEUED_VALUES: u32 = 1000;
 
 /// Interned lists of stack frames, which identical tasks share. The key is a list of pointers: one to the name of the
 /// awaited function, and one to each frame.
-pub(super) type Interned = BTreeMap<Vec<usize>, Arc<[StackFrame]>>;
+pub(super) type Interned = HashMap<Vec<usize>, Arc<[StackFrame]>>;
 
 /// Context that a value inherits from the futures that enclose it.
 #[derive(Clone, Copy, Default)]
