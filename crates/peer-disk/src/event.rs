@@ -7,6 +7,7 @@ use super::sync_fault::SyncFault;
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;
 
+#[derive(Debug)]
 pub enum Event {
     /// This fault now applies to syncs, in place of any earlier one.
     SyncFault(Option<SyncFault>),

@@ -10,20 +10,16 @@
 #[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 pub mod crash;
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 mod event;
 mod loss;
 #[cfg(not(linux_backend))]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 mod none;
 #[cfg(linux_backend)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 mod os;
 #[cfg(linux_backend)]
 #[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 mod simulated;
 #[doc(hidden)]
 mod sync_fault;

@@ -14,11 +14,12 @@ pub fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<(
     Err(io::ErrorKind::Unsupported.into())
 }
 
+#[derive(Debug)]
 pub struct ListenerInbox {
     pub request: Vec<u8>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum Device {}
 
 impl Device {

@@ -21,7 +21,7 @@ pub fn host_name(host: u8) -> String {
 pub struct Subnet(pub u8);
 
 impl Subnet {
-    pub fn of(ip: Ipv4Addr) -> Option<Self> {
+    pub(crate) fn of(ip: Ipv4Addr) -> Option<Self> {
         let [198, 19, number, _] = ip.octets() else { return None };
         Some(Self(number))
     }
@@ -31,7 +31,7 @@ impl Subnet {
     }
 
     /// The host number of an address in this subnet.
-    pub fn host(self, ip: Ipv4Addr) -> Option<u8> {
+    pub(crate) fn host(self, ip: Ipv4Addr) -> Option<u8> {
         (Self::of(ip) == Some(self)).then(|| ip.octets()[3])
     }
 

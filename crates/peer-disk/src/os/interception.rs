@@ -38,6 +38,7 @@ fn hand_over(filter: &Filter, origin: &UnixStream) -> io::Result<()> {
 }
 
 /// The origin's side of the handover: the socket on which the seccomp listener arrives.
+#[derive(Debug)]
 pub struct ListenerInbox {
     socket: UnixListener,
     /// What the keeper needs: the two arguments of the filter, and the name of the socket.

@@ -22,7 +22,7 @@ use crate::loss::PowerLoss;
 use crate::os::{ListenerInbox, is_plain_write, synced_length};
 use crate::sync_fault::SyncFault;
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Device {
     jobs: mpsc::Sender<Job>,
     switches: Arc<Switches>,

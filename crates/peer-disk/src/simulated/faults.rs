@@ -20,7 +20,7 @@ pub(super) enum Remark {
 }
 
 /// Flags that other threads read or set without waiting for the controller thread.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(super) struct Switches {
     pub(super) is_full: AtomicBool,
     /// The number of received calls, other than writes, that the controller thread has not yet examined.
