@@ -101,6 +101,8 @@ async fn a_later_sync_saves_a_dropped_page_only_if_it_was_written_again() -> pee
     let sees_the_cache = attempt(&after("true").await, &format!("{} cachestat", crate::calls::script())).await.is_ok();
     let expected = if sees_the_cache { "oxo" } else { "ooo" };
     assert_eq!(after_dropped_pages("page 1 x").await?.0, expected);
+    // `POSIX_FADV_DONTNEED` writes the page back, which clears its dirty flag.
+    assert_eq!(after_dropped_pages("page 1 x; dd if=a iflag=nocache count=0").await?.0, expected);
     Ok(())
 }
 

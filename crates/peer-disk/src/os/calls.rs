@@ -113,17 +113,9 @@ impl Effect {
     }
 }
 
-/// Returns the filter of a disk. Only a full disk needs the writes, and only incremental syncs need the calls that
-/// change a file without leaving a page in the page cache.
-pub(super) fn filter(with_writes: bool, with_bypasses: bool) -> Filter {
-    let mut rules = [SYNCS, &[SHIFT]].concat();
-    if with_bypasses {
-        rules.extend([CACHE_BYPASSES, PUNCHES].concat());
-    }
-    if with_writes {
-        rules.extend(WRITES.map(Rule::always));
-    }
-    Filter::new(&rules)
+pub(super) fn filter(with_writes: bool) -> Filter {
+    let writes = WRITES.map(Rule::always);
+    Filter::new(&[SYNCS, CACHE_BYPASSES, PUNCHES, if with_writes { &writes } else { &[] }].concat())
 }
 
 /// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.

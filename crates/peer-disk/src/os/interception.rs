@@ -21,9 +21,9 @@ use super::calls;
 /// The keeper's side of the handover. `request` is that of a `ListenerInbox`. The result runs in the new process, before
 /// that executes its program, and does not allocate.
 pub fn prepare_interception(request: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
-    let [with_writes, with_bypasses, inbox @ ..] = request else { return Err(io::ErrorKind::InvalidInput.into()) };
+    let [with_writes, inbox @ ..] = request else { return Err(io::ErrorKind::InvalidInput.into()) };
     let origin = UnixStream::connect_addr(&SocketAddr::from_abstract_name(inbox)?)?;
-    let filter = calls::filter(*with_writes != 0, *with_bypasses != 0);
+    let filter = calls::filter(*with_writes != 0);
     Ok(Box::new(move || hand_over(&filter, &origin)))
 }
 
@@ -41,16 +41,16 @@ fn hand_over(filter: &Filter, origin: &UnixStream) -> io::Result<()> {
 #[derive(Debug)]
 pub struct ListenerInbox {
     socket: UnixListener,
-    /// What the keeper needs: the two arguments of the filter, and the name of the socket.
+    /// What the keeper needs: whether the filter reports writes, and the name of the socket.
     pub request: Vec<u8>,
 }
 
 impl ListenerInbox {
-    pub(crate) fn open(with_writes: bool, with_bypasses: bool) -> io::Result<Self> {
+    pub(crate) fn open(with_writes: bool) -> io::Result<Self> {
         let name = format!("peer-disk-{:x}", UnwrapErr(SysRng).random::<u128>()).into_bytes();
         let socket = UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
         socket.set_nonblocking(true)?;
-        Ok(Self { socket, request: [&[with_writes.into(), with_bypasses.into()], &name[..]].concat() })
+        Ok(Self { socket, request: [&[with_writes.into()], &name[..]].concat() })
     }
 
     /// Receives the seccomp listener after the spawn. Several listeners may have arrived, because a spawn is retried if

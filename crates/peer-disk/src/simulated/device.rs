@@ -27,7 +27,6 @@ pub struct Device {
     jobs: mpsc::Sender<Job>,
     switches: Arc<Switches>,
     is_fillable: bool,
-    is_incremental: bool,
 }
 
 impl Device {
@@ -37,7 +36,7 @@ impl Device {
         let (faults, (jobs, inbox)) = (Faults::new(observer), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
         threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox))?;
-        Ok(Self { jobs, switches, is_fillable, is_incremental })
+        Ok(Self { jobs, switches, is_fillable })
     }
 
     /// Turns the power on for a new process. The keeper must spawn that process with the request of the result.
@@ -46,7 +45,7 @@ impl Device {
             disk.faults.power_on();
             disk.image.adopt_changes()
         });
-        prepared.await.and_then(|()| ListenerInbox::open(self.is_fillable, self.is_incremental))
+        prepared.await.and_then(|()| ListenerInbox::open(self.is_fillable))
     }
 
     /// Begins to answer the intercepted system calls of the new process.
