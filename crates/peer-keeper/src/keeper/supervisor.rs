@@ -68,7 +68,7 @@ impl Supervisor {
             signals,
             nice,
             interceptor,
-            search: Search::new(),
+            search: Search::default(),
             children: HashMap::new(),
             tags: HashMap::new(),
             spared: HashSet::new(),

@@ -269,7 +269,7 @@ impl Keeper {
             // Errors are ignored, since they only mean that the keeper has already exited.
             let _ = keeper.kill();
             let _ = keeper.wait();
-            let search = Search::new();
+            let search = Search::default();
             SubtreeKill::new(None).finish(|| search.below(&roots));
             unkept.into_iter().for_each(os::kill_unkept);
             for process in running {

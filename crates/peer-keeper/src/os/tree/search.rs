@@ -34,11 +34,13 @@ pub struct Search {
     listed: bool,
 }
 
-impl Search {
-    pub fn new() -> Self {
+impl Default for Search {
+    fn default() -> Self {
         Self { listed: os::listed_children(std::process::id()).is_some() }
     }
+}
 
+impl Search {
     /// A search that reads every process of the machine.
     #[cfg(test)]
     pub(crate) fn scanning() -> Self {

@@ -36,7 +36,7 @@ fn both_ways_of_searching_find_the_same() {
     let deadline = Deadline::after(KILLED);
     // The inner shell may start its processes after the outer one has printed `ready`.
     let all = loop {
-        let found = Search::new().below(&roots);
+        let found = Search::default().below(&roots);
         if found.len() == 5 || deadline.left().is_zero() {
             break found;
         }
@@ -44,12 +44,12 @@ fn both_ways_of_searching_find_the_same() {
     };
     assert_eq!(all.len(), 5, "{all:?}");
     assert_eq!(pids(&all), pids(&Search::scanning().below(&roots)));
-    assert_eq!(pids(&all), pids(&Search::new().below(&Roots::Tags([1 << 41 | 1].into()))));
+    assert_eq!(pids(&all), pids(&Search::default().below(&Roots::Tags([1 << 41 | 1].into()))));
     let inner = all.iter().find(|found| command(found.seen.pid) == "sleep 101").unwrap();
     assert_eq!((inner.ancestors.len(), inner.ancestors[1]), (2, shell.id()));
 
     let mut ending = SubtreeKill::new(Some(shell.id()));
-    ending.finish(|| Search::new().below(&roots));
+    ending.finish(|| Search::default().below(&roots));
     let leaked = ending.leaked();
     assert_eq!(leaked.len(), 5, "{leaked:?}");
     assert!(leaked.iter().all(|left| left.in_group && !left.alive));
