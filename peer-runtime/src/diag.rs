@@ -3,7 +3,6 @@
 pub(crate) mod boot;
 pub(crate) mod caveat;
 pub(crate) mod explanation;
-#[cfg(feature = "test")]
 pub(crate) mod fault_band;
 pub(crate) mod foreign;
 pub(crate) mod state;

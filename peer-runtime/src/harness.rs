@@ -9,18 +9,19 @@ mod awaits;
 mod bundle;
 #[cfg(feature = "harness")]
 mod cli;
-mod declare;
+pub(crate) mod declare;
 mod ending;
-mod event;
+pub(crate) mod event;
 mod everywhere;
-mod outcome;
+pub(crate) mod outcome;
 mod plain_test;
 mod plan;
 #[cfg(feature = "harness")]
 mod quit;
+mod registration;
 mod report;
-mod rerun;
-mod run;
+pub(crate) mod rerun;
+pub(crate) mod run;
 mod runner;
 mod running;
 mod settings;
@@ -29,10 +30,7 @@ mod stock;
 
 #[cfg(feature = "harness")]
 pub use cli::main;
-pub(crate) use declare::is_test_executable;
 pub use declare::*;
-pub(crate) use everywhere::FUNCTIONS;
 pub use peer_report::verdict::ShouldPanic;
-pub(crate) use plain_test::scope as plain_test_scope;
 pub use skip::{comment, ct_peer_or_skip, skip};
 pub use stock::run_test;

@@ -8,13 +8,22 @@ use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::{Mailboxes, Message};
 use peer_node::diag::error::Error;
 use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
-#[cfg(feature = "test")]
-use peer_node::protocol::registry;
 
-#[cfg(feature = "test")]
-use crate::harness;
+use crate::faults::table as faults;
 use crate::process::{client, host};
-use crate::{disk, net, os, scope};
+use crate::scope::Scope;
+use crate::{os, scope};
+
+/// Has one entry if the executable links `peer-harness`.
+#[linkme::distributed_slice]
+pub static PEER_HARNESS: [Harness];
+
+pub struct Harness {
+    /// Runs before `main`. Returns whether this executable has tests.
+    pub before_main: fn() -> bool,
+    /// Returns the scope of the plain test that the calling thread runs.
+    pub plain_test_scope: fn() -> Option<Scope>,
+}
 
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
 static RUNTIME: &'static dyn Extension = &Runtime;
@@ -25,17 +34,17 @@ impl Extension for Runtime {
     fn before_main(&self, start: &os::Start, args: &[OsString]) -> bool {
         os::open_files::record();
         if args.len() == 2 && args[1] == KEEPER {
-            peer_keeper::serve(start, disk::prepare_interception);
+            peer_keeper::serve(start, faults::prepare_interception);
         }
         host::serve_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]
         crate::process::launch::proxy_shell::serve_if_asked(args);
-        net::serve_if_asked(args);
+        faults::linked().inspect(|faults| faults.before_main(args));
         // Exit handlers run in reverse order of registration. So these two run after all others: first `leave_all`,
         // then `end_keeper`.
         os::at_exit(client::end_keeper);
         os::at_exit(host::leave_all);
-        is_test_executable()
+        PEER_HARNESS.iter().any(|harness| (harness.before_main)())
     }
 
     fn before_main_of_origin(&self, has_tests: bool) {
@@ -43,10 +52,8 @@ impl Extension for Runtime {
             scope::has_peer_tests();
             client::run_by(std::os::unix::process::parent_id());
         }
-        #[cfg(feature = "test")]
-        scope::find_plain_tests(harness::plain_test_scope);
-        #[cfg(feature = "faults")]
-        crate::nemesis::watch_histories();
+        PEER_HARNESS.iter().for_each(|harness| scope::find_plain_tests(harness.plain_test_scope));
+        faults::linked().inspect(|faults| faults.before_main_of_origin());
     }
 
     fn mailboxes(&self) -> Option<Arc<Mailboxes>> {
@@ -66,31 +73,8 @@ impl Extension for Runtime {
     }
 
     /// Unlike the standard library, this reads only the debug information that the captured frames need.
-    #[cfg(stacks)]
     fn capture_stack(&self) -> CapturedStack {
         let stack = peer_inspect::OwnStack::take();
         Box::new(move || stack.path())
     }
-
-    /// Without the feature `stacks`, no stack is captured, which saves the cost of finding source locations.
-    #[cfg(not(stacks))]
-    fn capture_stack(&self) -> CapturedStack {
-        Box::new(|| None)
-    }
-}
-
-/// Returns whether this executable has tests. If it does, also registers the remote functions that run those tests in
-/// nodes.
-#[cfg(feature = "test")]
-fn is_test_executable() -> bool {
-    let is_test = harness::is_test_executable();
-    if is_test {
-        registry::add(&harness::FUNCTIONS);
-    }
-    is_test
-}
-
-#[cfg(not(feature = "test"))]
-fn is_test_executable() -> bool {
-    false
 }

@@ -21,9 +21,7 @@ mod resources;
 
 mod process;
 
-mod net;
-
-mod disk;
+mod faults;
 
 mod origin;
 
@@ -37,6 +35,9 @@ pub mod exploration;
 
 #[cfg(feature = "test")]
 mod harness;
+
+#[cfg(feature = "faults")]
+mod injection;
 
 mod hook;
 
@@ -75,9 +76,10 @@ pub mod node {
 /// ```
 #[cfg(feature = "erlang")]
 pub mod erlang {
+    pub use peer_node::erlang::*;
+
     pub use crate::api::options::Erlang;
     pub use crate::origin::erlang::Eval;
-    pub use peer_node::erlang::*;
 }
 pub use api::look::Look;
 pub use api::options::{
@@ -88,12 +90,18 @@ pub use api::warning::Warning;
 pub use diag::state::PeerState;
 #[cfg(feature = "test")]
 pub use harness::{Member, Rank, TestStatus, comment, skip};
+#[cfg(feature = "faults")]
+pub use origin::disk::Disk;
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use peer_base::util::name::random_name;
 pub use peer_node::{
     Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
     block_on, mailbox,
 };
+#[cfg(feature = "faults")]
+pub use peer_report::facts::disk::loss::FileLoss;
+#[cfg(feature = "faults")]
+pub use peer_report::facts::disk::loss::PowerLoss;
 pub use scope::{Entered, Nodes, Scope, allow, eventually, free_port, priv_dir, scope, start, start_link};
 #[cfg(feature = "test")]
 pub use scope::{TestWriter, test_writer};
@@ -101,9 +109,4 @@ pub use scope::{TestWriter, test_writer};
 pub use {
     api::options::Endpoint,
     scope::network::{Endpoints, Link, Net, NetFault},
-};
-#[cfg(feature = "faults")]
-pub use {
-    origin::disk::Disk,
-    peer_disk::{FileLoss, PowerLoss},
 };

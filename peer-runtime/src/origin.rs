@@ -18,7 +18,6 @@ mod console;
 mod control;
 mod crash_site;
 mod describe;
-#[cfg(feature = "faults")]
 pub(crate) mod disk;
 mod down;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang/none.rs")]
@@ -26,7 +25,6 @@ pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]
 mod erlang_peer;
 mod executable;
-#[cfg(feature = "harness")]
 mod footprint;
 mod handle;
 mod heartbeat;
@@ -57,7 +55,6 @@ mod restart;
 mod scoped_names;
 mod send;
 mod state_machine;
-#[cfg(feature = "faults")]
 mod stopped_files;
 mod stopping;
 mod timeline;
@@ -67,18 +64,15 @@ pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
 pub(crate) use describe::Snapshot;
-#[cfg(feature = "harness")]
 pub(crate) use footprint::Footprint;
 pub(crate) use handle::{Adopter, Handle};
 pub(crate) use incarnation::Incarnation;
 pub use lifecycle::Stop;
 pub use line::Line;
 pub use line_wait::{LinePattern, LineWait};
-#[cfg(feature = "faults")]
 pub(crate) use restart::{restart_process, run_each};
 pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
-#[cfg(feature = "test")]
 pub(crate) use {
     backtraces::attach, condition::come_to_rest, condition::look_for_end, handle::AfterRestart, leaks::remove_host,
 };

@@ -7,7 +7,6 @@
 pub(crate) use peer_base::os::*;
 pub(crate) use peer_keeper::os::*;
 
-#[cfg(feature = "test")]
 pub(crate) mod functions;
 
 mod unix;

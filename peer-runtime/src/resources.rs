@@ -3,14 +3,11 @@
 mod ports;
 mod priv_dir;
 mod priv_dir_name;
-#[cfg(feature = "test")]
 pub(crate) mod slots;
 
 use ports::Ports;
 use priv_dir::PrivDir;
-#[cfg(any(hosts, feature = "faults"))]
 pub(crate) use priv_dir::remove;
-#[cfg(feature = "faults")]
 pub(crate) use priv_dir_name::remove_short_links;
 pub(crate) use priv_dir_name::{base, shortened};
 

@@ -2,7 +2,6 @@
 //! any test uses the root scope, which lasts as long as the process.
 
 mod barriers;
-#[cfg(feature = "test")]
 mod conclusion;
 pub(crate) mod console;
 mod current;
@@ -12,38 +11,30 @@ mod handle;
 #[cfg(feature = "faults")]
 mod healing;
 pub(crate) mod lane;
-#[cfg(feature = "faults")]
 mod nested;
 #[cfg(feature = "faults")]
 pub(crate) mod network;
 mod nodes;
-#[cfg(feature = "test")]
 mod panics;
 mod peers;
 mod program;
-#[cfg(feature = "faults")]
 pub(crate) mod progress;
 mod route;
-#[cfg(feature = "test")]
 mod settle;
-#[cfg(feature = "test")]
 mod stale;
-#[cfg(feature = "test")]
 mod survivors;
-#[cfg(feature = "test")]
 mod test_output;
 
 pub use current::{Entered, allow, free_port, priv_dir, scope, start, start_link};
 pub(crate) use current::{barrier_gate, has_peer_tests, mailboxes, note};
 pub use eventually::eventually;
 pub use handle::Scope;
+#[cfg(feature = "faults")]
+pub(crate) use healing::heal_all;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use route::send_to_peer;
-#[cfg(feature = "harness")]
 pub(crate) use settle::take_panic;
-#[cfg(feature = "test")]
 pub use test_output::{TestWriter, test_writer};
-#[cfg(feature = "test")]
 pub(crate) use {
     conclusion::{Conclusion, Occasion},
     console::Show,
@@ -54,5 +45,4 @@ pub(crate) use {
     stale::stale_handles,
     survivors::{UnlinkedExit, has_survivors, remaining_scopes},
 };
-#[cfg(feature = "faults")]
-pub(crate) use {handle::Replayable, healing::heal_all, nested::Nested};
+pub(crate) use {handle::Replayable, nested::Nested};

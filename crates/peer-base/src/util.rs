@@ -4,6 +4,7 @@ pub mod buffers;
 pub mod io_thread;
 pub mod mutex;
 pub mod name;
+pub mod network_host;
 pub mod sanitize;
 pub mod setting;
 pub mod threads;

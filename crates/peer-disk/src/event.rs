@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::sync_fault::SyncFault;
+use peer_report::facts::disk::sync_fault::SyncFault;
 
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;

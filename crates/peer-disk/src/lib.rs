@@ -11,7 +11,6 @@
 pub mod crash;
 #[doc(hidden)]
 mod event;
-mod loss;
 #[cfg(not(linux_backend))]
 #[doc(hidden)]
 mod none;
@@ -21,16 +20,10 @@ mod os;
 #[cfg(linux_backend)]
 #[doc(hidden)]
 mod simulated;
-#[doc(hidden)]
-mod sync_fault;
-#[doc(hidden)]
-pub mod words;
 
 pub use event::{Event, Observer};
-pub use loss::{FileLoss, PowerLoss};
 #[cfg(not(linux_backend))]
 pub use none::{Device, ListenerInbox, prepare_interception};
-pub use sync_fault::SyncFault;
 #[cfg(linux_backend)]
 pub use {
     os::{ListenerInbox, prepare_interception},

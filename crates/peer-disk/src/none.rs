@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
+
 use crate::crash::Recording;
 use crate::event::Observer;
-use crate::loss::PowerLoss;
-use crate::sync_fault::SyncFault;
 
 pub fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
     Err(io::ErrorKind::Unsupported.into())

@@ -37,3 +37,6 @@ pub use traced::garbage;
 #[cfg(stacks)]
 pub use traced::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
 pub use view::{Connection, Functions};
+
+/// Whether this build can inspect processes.
+pub const CAN_INSPECT: bool = cfg!(stacks);

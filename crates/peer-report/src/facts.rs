@@ -1,6 +1,7 @@
 //! The facts in a report, which the other crates record where they happen.
 
 pub mod description;
+pub mod disk;
 pub mod files;
 pub mod labels;
 pub mod leak;

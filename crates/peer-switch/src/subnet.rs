@@ -4,17 +4,11 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::ops::Range;
 
+pub use peer_base::util::network_host::{CLIENT, host_name};
 use serde::{Deserialize, Serialize};
-
-/// The host number of the test process. A host number is the last byte of an IP address.
-pub const CLIENT: u8 = 254;
 
 /// The range of host numbers that nodes can have.
 pub const NODES: Range<u8> = 1..CLIENT;
-
-pub fn host_name(host: u8) -> String {
-    if host == CLIENT { "test".to_owned() } else { format!("n{host}") }
-}
 
 /// The subnet `198.19.N.0/24`. RFC 2544 reserves these addresses for tests, so they cannot shadow a real host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

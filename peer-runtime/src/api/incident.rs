@@ -105,7 +105,6 @@ impl Incident {
 
 /// An incident that is not silent.
 #[derive(Clone, Debug)]
-#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
 pub(crate) struct Judged {
     pub(crate) incident: Incident,
     pub(crate) verdict: Verdict,
@@ -115,7 +114,6 @@ pub(crate) struct Judged {
     pub(crate) strict_test: Option<Arc<str>>,
 }
 
-#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
 impl Judged {
     pub(crate) fn fails(&self) -> bool {
         matches!(self.verdict, Verdict::Fails(_))

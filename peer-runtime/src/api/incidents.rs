@@ -1,7 +1,5 @@
 //! The list of a scope's incidents.
 
-#![cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness ends a scope"))]
-
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -86,7 +84,6 @@ impl Incidents {
     }
 
     /// Adds a warning of one check of an exploration, whose own scope has ended.
-    #[cfg(feature = "faults")]
     pub(crate) fn add_of_check(&self, warning: Judged) {
         let concern = warning.concern();
         self.insert(warning.incident, concern);
@@ -216,7 +213,6 @@ impl Incidents {
     }
 
     /// Returns a receiver that is notified of each new or changed incident.
-    #[cfg(feature = "faults")]
     pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }

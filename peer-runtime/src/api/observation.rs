@@ -10,10 +10,8 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 
-#[cfg(feature = "test")]
 mod polling;
 
-#[cfg(feature = "faults")]
 pub(crate) use polling::Consuming;
 
 /// Information about a process that the test's own code has received.
@@ -57,10 +55,6 @@ impl Observations {
 
 /// The kind of code that is polling the current future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(
-    not(feature = "faults"),
-    allow(dead_code, reason = "only tests, histories and the nemesis are known pollers")
-)]
 pub(crate) enum Poller {
     /// The body of a test or of an init hook.
     Body,

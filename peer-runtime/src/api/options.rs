@@ -10,7 +10,6 @@ use peer_node::diag::error::Error;
 
 mod argument;
 mod command;
-#[cfg_attr(not(feature = "faults"), allow(dead_code, unreachable_pub, reason = "only this feature exports `Endpoint`"))]
 mod endpoint;
 #[cfg_attr(not(feature = "erlang"), path = "options/erlang/none.rs")]
 mod erlang;
@@ -22,7 +21,6 @@ mod ready;
 mod verify;
 
 pub use argument::{Argument, Displayed};
-#[cfg_attr(not(feature = "faults"), allow(unreachable_pub, reason = "only this feature exports it"))]
 pub use endpoint::Endpoint;
 #[cfg_attr(not(feature = "erlang"), allow(unreachable_pub, reason = "only this feature exports it"))]
 pub use erlang::Erlang;
@@ -179,7 +177,6 @@ impl StartOptions {
     /// endpoint, if the peer's scope has a network. Needs the feature `faults`. OTP has no such option.
     ///
     /// See [`Endpoint`] for an example.
-    #[cfg(feature = "faults")]
     pub fn network(mut self, endpoint: impl Into<Option<Endpoint>>) -> Self {
         self.network = Some(endpoint.into());
         self

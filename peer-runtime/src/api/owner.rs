@@ -11,9 +11,7 @@ use peer_node::api::mailbox::Message;
 
 use crate::api::incidents::Incidents;
 use crate::api::observation::Observations;
-#[cfg(feature = "faults")]
 use crate::diag::caveat::Caveat;
-#[cfg(feature = "faults")]
 use crate::diag::fault_band::FaultBand;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
@@ -35,13 +33,11 @@ pub(crate) enum PeerEvent<'a> {
     /// The peer sent this message. In a node, the event means that the origin sent the message to the node.
     Message(Message),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
-    #[cfg(feature = "faults")]
     Band(&'a FaultBand),
     /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
     Crashed(String),
     /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
     /// The warning is printed even if the test passes.
-    #[cfg(feature = "faults")]
     Caveat(Caveat),
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.

@@ -38,7 +38,6 @@ impl UnexpectedExit {
     }
 
     /// Whether this is a crash of which the test knows nothing.
-    #[cfg(feature = "test")]
     pub(crate) fn is_unknown_crash(&self) -> bool {
         self.plain_verdict(Instant::now()) == Verdict::Fails(None)
     }
@@ -49,7 +48,6 @@ impl UnexpectedExit {
     }
 
     /// The source location of the fatal panic or crash.
-    #[cfg(feature = "test")]
     pub(crate) fn location(&self) -> Option<&peer_base::diag::location::Location> {
         self.explanation.as_ref()?.location.as_ref()
     }

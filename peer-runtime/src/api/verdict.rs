@@ -76,7 +76,6 @@ pub(crate) struct Printed {
 
 /// What was running when the incident happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only a test can be running"))]
 pub(crate) enum Context {
     Test,
     /// A nemesis that has the peer among its nodes.

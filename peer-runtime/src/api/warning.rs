@@ -75,7 +75,6 @@ impl Warning {
     }
 
     /// Tells the user of a strict test how to expect these kinds.
-    #[cfg(feature = "test")]
     pub(crate) fn hint(kinds: &[Self]) -> String {
         let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
         let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
@@ -86,7 +85,6 @@ impl Warning {
     }
 
     /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
-    #[cfg(feature = "test")]
     pub(crate) fn is_about_pass(self) -> bool {
         matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files)
     }

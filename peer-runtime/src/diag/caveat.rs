@@ -4,8 +4,6 @@
 //! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
 //! return or a dropped future cannot lose it.
 
-#![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "most caveats are about faults"))]
-
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;

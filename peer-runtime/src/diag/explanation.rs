@@ -9,7 +9,6 @@ pub(crate) struct Explanation {
     /// The explanation, as a single line.
     pub(crate) text: String,
     /// The source location of the panic or crash that `text` mentions.
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     pub(crate) location: Option<Location>,
     /// Whether `text` only says where the process crashed, as in `at src/kv.rs:7:5`.
     pub(crate) is_crash_site: bool,

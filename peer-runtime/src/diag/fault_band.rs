@@ -28,7 +28,6 @@ impl FaultBand {
 }
 
 // These methods are needed only by the code that injects faults.
-#[cfg(feature = "faults")]
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub(crate) fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {

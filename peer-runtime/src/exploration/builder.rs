@@ -203,7 +203,7 @@ impl Run {
         let (checker, mut hidden) = self.checker(check)?;
         let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
         let restored = hidden.restore();
-        let excused = self.node.disk().device(OPERATION)?.excuse_move().await;
+        let excused = crate::injection::disk::device(&self.node, OPERATION)?.excuse_move().await;
         let coverage = conclude(coverage, restored)?;
         excused.map(|()| coverage).map_err(io_error("move the node's directory back"))
     }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_base::util::timeouts;
-use peer_disk::words::count;
+use peer_report::facts::disk::words::count;
 
 /// What a passed [`Exploration`](super::Exploration) has checked. `Display` gives the line that the test prints. Needs
 /// the feature `faults`.

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use peer_base::util::timeouts;
 use peer_disk::crash::{Account, Loss, Recording, SyncCall};
-use peer_disk::words::count;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
+use peer_report::facts::disk::words::count;
 
 use super::acks;
 use crate::api::incident::Judged;

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use peer_base::util::name::random_name;
 use peer_disk::Device;
 use peer_disk::crash::Recording;
-use peer_disk::words::RANGE_SYNC;
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::disk::words::RANGE_SYNC;
 
 use super::finding::{error, io_error};
 use super::strays::Strays;
@@ -31,7 +31,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
-        let device = node.disk().device(OPERATION).cloned()?;
+        let device = crate::injection::disk::device(&node, OPERATION)?;
         let log = scope::priv_dir()?.join(random_name("acks"));
         let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
         let session = Self { node, device, strays: Strays::list(test, &log), log, test };

@@ -54,7 +54,6 @@ pub(crate) enum Note {
     #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
     SignalsNotWatched(String),
     /// A progress message from a long operation, such as shrinking a fault schedule.
-    #[cfg_attr(not(feature = "faults"), expect(dead_code, reason = "nothing is shrunk"))]
     Progress(String),
     /// Any other problem that fails no test, such as a panic in the background.
     Problem(String),

@@ -5,7 +5,7 @@ mod attempt;
 mod booting;
 mod cancel;
 mod group_scope;
-pub(super) mod nemesis;
+pub(crate) mod nemesis;
 mod options;
 mod permits;
 mod results;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use peer_disk::PowerLoss;
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::disk::loss::PowerLoss;
 
 use super::damage::{Damage, Miss};
 use super::schedule::{Step, listed};

@@ -6,7 +6,6 @@ use std::sync::{Arc, LazyLock};
 use peer_base::util::io_thread;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{BACKTRACE, Deadline};
-#[cfg(feature = "test")]
 use peer_node::api::codec;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer};
@@ -16,7 +15,6 @@ use super::call_name::CallName;
 use super::incarnation::Incarnation;
 use super::kind::Dialect;
 use super::pending_calls::{CallAnswer, QUESTION};
-#[cfg(feature = "test")]
 use crate::os::stack_copy::ProcessCopy;
 
 /// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
@@ -40,19 +38,16 @@ pub(super) fn of_panic(peer: &Incarnation, panic: u64, deadline: Deadline) -> St
 
 /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
 /// function.
-#[cfg(feature = "test")]
 pub(crate) fn places(peer: &Incarnation, deadline: Deadline) -> Vec<(String, String)> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Places { seq })).unwrap_or_default()
 }
 
 /// Asks the node to copy the stacks of all its threads and send them to the origin.
-#[cfg(feature = "test")]
 pub(crate) fn stacks(peer: &Incarnation, deadline: Deadline) -> Option<ProcessCopy> {
     codec::from_postcard(&ask(peer, deadline, &|seq| ToPeer::Stacks { seq })).ok()
 }
 
 /// Asks the peer whether its own code has caught the most recent panic at this source location.
-#[cfg(feature = "test")]
 pub(crate) fn is_caught(peer: &Incarnation, location: &str, deadline: Deadline) -> bool {
     !ask(peer, deadline, &|seq| ToPeer::IsCaught { seq, location }).is_empty()
 }

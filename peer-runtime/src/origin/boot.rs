@@ -1,13 +1,12 @@
 //! Starts a peer: reserves its name and its port, then spawns its OS process and its control process.
 
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Instant;
+use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
@@ -25,7 +24,6 @@ use super::announcements::Announcements;
 use super::boot_result::BootWaiter;
 use super::console::Console;
 use super::control::{self, Control, Wiring};
-use super::erlang;
 use super::handle::{Adopter, Handle, LaunchSpec};
 use super::identity::Identity;
 use super::incarnation::Incarnation;
@@ -33,15 +31,14 @@ use super::kind::PeerKind;
 use super::life::Life;
 use super::link::Link;
 use super::location::Location;
-use super::own_files;
 use super::peer::Peer;
 use super::readiness::Readiness;
-use super::resolve;
 use super::state_machine::Request;
+use super::{erlang, own_files, resolve};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::boot::{BootFailure, HostFailure, SpawnProblem};
 use crate::diag::caveat::Doubt;
-use crate::net;
+use crate::faults::table;
 use crate::os;
 use crate::process::client::{self, SpawnRequest};
 use crate::process::host::{self, HostConnection, HostLease};
@@ -203,13 +200,15 @@ pub(super) async fn begin(
     } else {
         Arc::clone(&launch_spec.command_line)
     };
-    net::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
+    table::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
     let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
-    let (spawn, disk) = (|request| spawn(request, launch_spec, &node, host.as_ref()), launch_spec.disk.clone());
-    let spawned = match &disk {
-        Some(disk) => crate::disk::spawn(disk, request, spawn).await?,
-        None => spawn(request).await?,
+    let disk = launch_spec.disk.as_deref();
+    let attach = match disk {
+        Some(disk) => Some(disk.before_spawn(&mut request).await?),
+        None => None,
     };
+    let spawned = spawn(request, launch_spec, &node, host.as_ref()).await?;
+    attach.map_or(Ok(()), |attach| attach(&spawned))?;
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (since, (life, orders)) = (Instant::now(), Life::new());
     let peer = Arc::new(Incarnation {
@@ -327,7 +326,6 @@ async fn spawn(
 /// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
 fn first_name(options: &StartOptions, name: &str) -> String {
     let own = if options.longnames == Some(true) { name::full_host() } else { name::short_host() };
-    #[cfg(feature = "faults")]
     let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
     let host = match (&options.host, &options.exec) {
         (Some(host), _) => host.clone(),
@@ -362,7 +360,7 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         frame_limit: u32::try_from(options.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
         input: options.input == crate::api::options::Input::Fed,
-        is_watched: cfg!(stacks)
+        is_watched: peer_inspect::CAN_INSPECT
             && !keeps_terminal
             && options.on.is_none()
             && options.exec.as_ref().and_then(Exec::launcher).is_none(),

@@ -14,9 +14,7 @@ use crate::api::options::StartOptions;
 use crate::diag::explanation::explained;
 use crate::diag::state::PeerState;
 
-#[cfg(feature = "harness")]
 mod bundle;
-#[cfg(feature = "test")]
 mod questions;
 
 /// Number of output lines in the description of a peer.

@@ -7,11 +7,13 @@ use std::time::Duration;
 use peer_base::util::io_thread;
 use peer_base::util::name::Reservation;
 use peer_base::util::timeouts::{self, Deadline};
-use peer_disk::{Device, PowerLoss, SyncFault};
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
 
 use super::handle::Restarting;
 use super::peer::Peer;
+use crate::faults::device::{Change, Device};
 
 const POWER_OFF: &str = "power_off";
 /// How long [`Disk::held`] waits for a sync.
@@ -51,7 +53,7 @@ impl Disk {
     /// Blocks every sync until [`heal`](Self::heal) or [`stop`](Peer::stop) is called. The fault also ends when the
     /// process exits. In that case the blocked syncs have no effect.
     pub async fn hold_syncs(&self) -> Result<(), Error> {
-        self.inject("hold_syncs", SyncFault::Hold).await
+        self.change("hold_syncs", Change::Inject(SyncFault::Hold)).await
     }
 
     /// Waits until `hold_syncs` is blocking a sync. Returns the path of the file being synced, relative to the peer's
@@ -61,7 +63,7 @@ impl Disk {
     /// `is_timeout` after 30 s. Fails immediately if `hold_syncs` is not in effect, or if that fault ends during the
     /// wait.
     pub async fn held(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("held", self.device("held")?.held()).await
+        self.wait_for_held("held", self.device("held")?.held(false)).await
     }
 
     /// Completes the oldest held sync, and keeps holding all others. If no sync is held yet, waits for one. Returns the
@@ -78,7 +80,7 @@ impl Disk {
     /// # Ok(()) }
     /// ```
     pub async fn step(&self) -> Result<PathBuf, Error> {
-        self.wait_for_held("step", self.device("step")?.step()).await
+        self.wait_for_held("step", self.device("step")?.held(true)).await
     }
 
     async fn wait_for_held(
@@ -97,13 +99,13 @@ impl Disk {
     /// Makes every sync wait for `delay` before it takes effect. The fault lasts until [`heal`](Self::heal), even
     /// across a restart.
     pub async fn delay_syncs(&self, delay: Duration) -> Result<(), Error> {
-        self.inject("delay_syncs", SyncFault::Delay(delay)).await
+        self.change("delay_syncs", Change::Inject(SyncFault::Delay(delay))).await
     }
 
     /// Makes every sync fail with `EIO` without saving anything. The fault lasts until [`heal`](Self::heal), even
     /// across a restart.
     pub async fn fail_syncs(&self) -> Result<(), Error> {
-        self.inject("fail_syncs", SyncFault::Fail).await
+        self.change("fail_syncs", Change::Inject(SyncFault::Fail)).await
     }
 
     /// Makes every sync fail with `EIO` as Linux does after a write error: the unsynced pages count as clean, although
@@ -112,7 +114,7 @@ impl Disk {
     ///
     /// Syncs fail until [`heal`](Self::heal). The pages stay dropped until the next power loss, even across a restart.
     pub async fn fail_syncs_and_drop_pages(&self) -> Result<(), Error> {
-        self.inject("fail_syncs_and_drop_pages", SyncFault::DropPages).await
+        self.change("fail_syncs_and_drop_pages", Change::Inject(SyncFault::DropPages)).await
     }
 
     /// Makes each [power loss](Peer::power_off) keep a part of the unsynced changes, until [`heal`](Self::heal). The
@@ -127,7 +129,7 @@ impl Disk {
     /// # Ok(()) }
     /// ```
     pub async fn tear(&self, seed: u64) -> Result<(), Error> {
-        self.device("tear")?.tear(seed).await.map_err(self.failed("tear"))
+        self.change("tear", Change::Tear(seed)).await
     }
 
     /// Simulates a full disk: every write that extends a file or fills a hole fails with `ENOSPC`. Overwrites succeed,
@@ -141,23 +143,23 @@ impl Disk {
                 .on(self.0.node())
                 .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));
         }
-        self.device("fill")?.fill().await.map_err(self.failed("fill"))
+        self.change("fill", Change::Fill).await
     }
 
     /// Ends all faults of the disk. Held and delayed syncs complete.
     pub async fn heal(&self) -> Result<(), Error> {
-        self.device("heal")?.heal().await.map_err(self.failed("heal"))
+        self.change("heal", Change::Heal).await
     }
 
     /// Like [`heal`](Self::heal), but later power losses stay torn.
     pub(crate) async fn heal_io(&self) -> Result<(), Error> {
-        self.device("heal")?.heal_io().await.map_err(self.failed("heal"))
+        self.change("heal", Change::HealIo).await
     }
 
     /// Makes the current contents of the peer's whole directory durable, regardless of any disk faults. Call this after
     /// the test or another peer has written to the directory while this peer is running.
     pub async fn sync(&self) -> Result<(), Error> {
-        self.device("sync")?.sync().await.map_err(self.failed("sync"))
+        self.change("sync", Change::Sync).await
     }
 
     /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync, because a node
@@ -179,7 +181,7 @@ impl Disk {
         let current = self.0.current();
         device.cut_power();
         if tear.is_some() {
-            io_thread::within(Deadline::after(NEXT_SYNC), device.held()).await;
+            io_thread::within(Deadline::after(NEXT_SYNC), device.held(false)).await;
         }
         current.kill(POWER_OFF).await;
         let leaked = io_thread::within(Deadline::after(Duration::ZERO), current.process.gone()).await;
@@ -193,12 +195,12 @@ impl Disk {
         Ok(loss)
     }
 
-    async fn inject(&self, operation: &str, fault: SyncFault) -> Result<(), Error> {
-        self.device(operation)?.inject(fault).await.map_err(self.failed(operation))
+    async fn change(&self, operation: &str, change: Change) -> Result<(), Error> {
+        self.device(operation)?.change(change).await.map_err(self.failed(operation))
     }
 
-    pub(crate) fn device(&self, operation: &str) -> Result<&Device, Error> {
-        self.0.handle.launch_spec().disk.as_ref().ok_or_else(|| {
+    pub(crate) fn device(&self, operation: &str) -> Result<&dyn Device, Error> {
+        self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
                 .on(self.0.node())
                 .hint("add `disks` to `#[peer_test]`, or `disk: true` to `ct_peer!`")

@@ -8,7 +8,6 @@ mod eval;
 mod io_server;
 mod prepare;
 mod setup;
-#[cfg(feature = "test")]
 mod stacks;
 mod tools;
 mod tunnel;
@@ -16,6 +15,5 @@ mod tunnel;
 pub(super) use connection::attach;
 pub use eval::Eval;
 pub(super) use prepare::{prepare, verify};
-#[cfg(feature = "test")]
 pub(super) use stacks::places;
 pub(super) use tunnel::attach as attach_tunnel;

@@ -22,7 +22,7 @@ use super::own_files::Copied;
 use super::scoped_names::ScopedNames;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
-use crate::disk::Device;
+use crate::faults::device::Device;
 use crate::process::client::SpawnRequest;
 
 /// An owner that keeps track of its peers, so that it can stop them.
@@ -74,7 +74,7 @@ pub(super) struct LaunchSpec {
     pub(super) command_line: Arc<[OsString]>,
     pub(super) owner: Arc<dyn Adopter>,
     pub(super) linked: bool,
-    pub(super) disk: Option<Device>,
+    pub(super) disk: Option<Arc<dyn Device>>,
     pub(super) copied: Arc<Mutex<Copied>>,
     pub(super) journal: Arc<Mutex<Journal>>,
     pub(super) leniency: Leniency,

@@ -28,7 +28,6 @@ pub(crate) struct Identity {
     pub(super) given: Arc<StartOptions>,
     pub(super) command_line: Arc<[OsString]>,
     /// The path of the peer's own directory on the peer's host.
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only a bundle reads it"))]
     pub(super) directory: Option<OsString>,
     /// When the process was spawned.
     pub(crate) since: Instant,

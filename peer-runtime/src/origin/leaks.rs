@@ -1,6 +1,5 @@
 //! Waits for a peer's descendant processes to exit, and decides which of them were leaked.
 
-#[cfg(feature = "test")]
 use std::sync::Arc;
 
 use peer_base::util::sanitize;
@@ -47,7 +46,6 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
 }
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.
-#[cfg(feature = "test")]
 pub(crate) async fn remove_host(peer: Arc<Incarnation>) {
     if let Some(lease) = peer.identity.host_lease()
         && let Err(failure) = lease.try_leave().await

@@ -1,7 +1,5 @@
 //! What the faults of a nemesis excuse in a peer: its exit, or a slow boot.
 
-#![cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only the nemesis grants anything"))]
-
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -73,13 +73,11 @@ impl Life {
     }
 
     /// Whether the process is down because the test has killed it or cut its power.
-    #[cfg(feature = "faults")]
     pub(crate) fn was_killed(&self) -> bool {
         self.is_down() && self.ending.get().is_some_and(Ending::is_by_kill)
     }
 
     /// Whether the process has ended while a fault allowed that.
-    #[cfg(feature = "faults")]
     pub(crate) fn has_left(&self) -> bool {
         self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.shows_crash_signal())
     }
@@ -156,7 +154,6 @@ impl Life {
 }
 
 // These methods are used when a test's scope ends, and for the peers that are still running then.
-#[cfg(feature = "test")]
 impl Life {
     /// Begins to stop the peer because its scope is ending. Does nothing if the peer is already stopping or down.
     pub(crate) fn end_with_scope(&self) {
@@ -169,7 +166,6 @@ impl Life {
     }
 
     /// If the process has begun to exit, waits until the peer is gone.
-    #[cfg(feature = "faults")]
     pub(crate) async fn finish_crash(&self) {
         if !self.confirm().await {
             self.wait_gone().await;

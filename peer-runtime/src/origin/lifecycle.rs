@@ -1,11 +1,10 @@
 //! Stops, kills, signals, pauses and resumes the process of a peer.
 
-use std::fmt;
 use std::future::Future;
-use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
@@ -126,8 +125,9 @@ impl Peer {
     /// }
     /// # fn main() {}
     /// ```
-    #[cfg(feature = "faults")]
-    pub fn power_off(&self) -> impl Future<Output = Result<peer_disk::PowerLoss, Error>> + Send + use<> {
+    pub fn power_off(
+        &self,
+    ) -> impl Future<Output = Result<peer_report::facts::disk::loss::PowerLoss, Error>> + Send + use<> {
         self.disk().power_off(None)
     }
 
@@ -135,7 +135,6 @@ impl Peer {
     /// function.
     ///
     /// See [`Disk`](crate::Disk) for an example.
-    #[cfg(feature = "faults")]
     pub fn disk(&self) -> super::disk::Disk {
         super::disk::Disk(self.clone())
     }

@@ -482,12 +482,10 @@ impl Peer {
         &self.handle.launch_spec().id
     }
 
-    #[cfg(feature = "faults")]
     pub(crate) fn has_disk(&self) -> bool {
         self.handle.launch_spec().disk.is_some()
     }
 
-    #[cfg(feature = "faults")]
     pub(crate) fn is_paused(&self) -> bool {
         let current = self.current();
         current.pause.is_paused() && !current.life.is_down()
@@ -498,19 +496,16 @@ impl Peer {
         self.handle.current()
     }
 
-    #[cfg(feature = "faults")]
     pub(crate) fn leniency(&self) -> &super::leniency::Leniency {
         &self.handle.launch_spec().leniency
     }
 
     /// Completes when a restart has spawned the next process after this call. That process may still be booting.
-    #[cfg(feature = "faults")]
     pub(crate) fn next_process(&self) -> impl Future<Output = ()> {
         self.handle.replaced.notified()
     }
 
     /// Describes an injected fault among the peer's output lines.
-    #[cfg(feature = "faults")]
     pub(crate) fn note_fault(&self, text: &str) {
         self.current().console.fault(text);
     }

@@ -13,7 +13,7 @@ use super::location::Location;
 use super::{changed_options, erlang, own_files, release};
 use crate::api::options::StartOptions;
 use crate::api::owner::PeerEvent;
-use crate::disk;
+use crate::faults::table;
 use crate::process::launch;
 
 /// Builds the launch specification for the first start of a peer. `given` holds the options as the user wrote them.
@@ -43,7 +43,7 @@ pub(super) async fn first(
     }
     let request = launch::request(&options)?;
     Ok(LaunchSpec {
-        disk: options.disk.then(|| disk::create(&id, &options, owner.clone())).transpose()?,
+        disk: options.disk.then(|| table::create_disk(&id, &options, owner.clone())).transpose()?,
         name: name.into(),
         id,
         location,

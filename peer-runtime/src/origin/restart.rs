@@ -7,7 +7,6 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind};
 
-#[cfg(feature = "test")]
 use super::handle::AfterRestart;
 use super::handle::{LaunchSpec, Restarting};
 use super::lifecycle::io_thread_ended;
@@ -94,7 +93,6 @@ impl Peer {
     }
 
     /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
-    #[cfg(feature = "test")]
     pub(crate) fn after_restart(&self, prepare: AfterRestart) {
         let _ = self.handle.after_restart.set(prepare);
     }

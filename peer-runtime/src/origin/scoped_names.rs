@@ -37,7 +37,6 @@ impl ScopedNames {
     }
 
     /// The identities of all peers that have been started.
-    #[cfg(feature = "test")]
     pub(crate) fn all(&self) -> Vec<NodeId> {
         self.0.lock().values().flatten().map(|(_, id)| id.clone()).collect()
     }

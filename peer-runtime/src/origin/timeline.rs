@@ -66,7 +66,6 @@ impl History {
     }
 
     /// Whether an earlier process of the peer was running at time `at` and later crashed.
-    #[cfg(feature = "test")]
     pub(super) fn crashed_after(&self, at: Instant) -> bool {
         self.crashed.lock().iter().any(|life| life.contains(&at))
     }

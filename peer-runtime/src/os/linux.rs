@@ -3,18 +3,14 @@
 mod files;
 #[cfg(hosts)]
 mod libraries;
-#[cfg(feature = "test")]
 mod limits;
-#[cfg(feature = "test")]
 mod locks;
 mod machine;
-#[cfg(feature = "test")]
 mod parent;
 mod ports;
 mod short_path;
 #[cfg(feature = "erlang")]
 mod tcp_owner;
-#[cfg(feature = "test")]
 mod turns;
 
 pub(crate) use files::{OPEN_TO_ENTER, written_files};
@@ -22,7 +18,6 @@ pub(crate) use machine::{awaits_crash_signal, is_dumping_core, out_of_memory_kil
 pub(crate) use ports::{ephemeral_ports, is_listed_for_udp, reserved_ports};
 pub(crate) use short_path::ShortPath;
 
-#[cfg(feature = "harness")]
 pub(crate) use machine::core_pattern;
 #[cfg(feature = "erlang")]
 pub(crate) use tcp_owner::is_connected_to;
@@ -31,7 +26,6 @@ pub(crate) use {
     libraries::libraries,
     ports::{default_interface, network_identity},
 };
-#[cfg(feature = "test")]
 pub(crate) use {
     limits::read_limits,
     locks::{LOCK_RETRY, open_lock},

@@ -2,12 +2,10 @@
 //! counterparts in the `linux` module.
 
 mod absent;
-#[cfg(feature = "test")]
 mod locks;
 mod short_path;
 
 pub(crate) use absent::*;
-#[cfg(feature = "test")]
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub(crate) use short_path::ShortPath;
 

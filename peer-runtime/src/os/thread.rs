@@ -18,7 +18,6 @@ impl Mark {
         slack.checked_add(1).map(Self)
     }
 
-    #[cfg(feature = "test")]
     pub(crate) fn set(self) {
         // This call cannot fail, because the kernel accepts every slack value.
         let _ = rustix::thread::set_current_timer_slack(Some(self.0));
@@ -35,7 +34,6 @@ impl Mark {
         None
     }
 
-    #[cfg(feature = "test")]
     pub(crate) fn set(self) {}
 
     pub(crate) fn is_set(self) -> bool {

@@ -2,12 +2,10 @@
 
 mod addresses;
 mod search;
-#[cfg(feature = "harness")]
 mod terminate;
 
 pub(crate) use addresses::addresses;
 #[cfg(hosts)]
 pub(crate) use addresses::interfaces;
 pub(crate) use search::contains;
-#[cfg(feature = "harness")]
 pub(crate) use terminate::{defer_signals, die_of};

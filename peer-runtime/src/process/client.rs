@@ -24,7 +24,6 @@ pub(crate) use handle::Process;
 pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
 pub(crate) use keeper::{end_keeper, run_by};
-#[cfg(feature = "harness")]
 pub(crate) use keeper::{interrupted, runner};
 use peer_inspect::Tracing;
 #[cfg(any(hosts, feature = "erlang"))]

@@ -13,15 +13,13 @@ mod program;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) mod proxy_shell;
 
-#[cfg(all(hosts, feature = "test"))]
+#[cfg(hosts)]
 pub(crate) use host::NOT_REMOVED;
 #[cfg(hosts)]
 pub(crate) use host::{Executable, NEEDS, connector, sets_directory, sets_variable};
-#[cfg(any(hosts, feature = "test"))]
 pub(crate) use placement::PLACEMENT;
 #[cfg(hosts)]
 pub(crate) use placement::is_placed;
-#[cfg(feature = "test")]
 pub(crate) use placement::{machines, problem};
 pub(crate) use placement::{may_be_placed, place};
 

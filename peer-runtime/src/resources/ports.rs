@@ -54,7 +54,6 @@ impl Ports {
         Ok(port)
     }
 
-    #[cfg(feature = "test")]
     pub(crate) fn give_back(&self) {
         *self.0.lock() = None;
     }

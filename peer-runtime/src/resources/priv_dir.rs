@@ -71,7 +71,6 @@ impl PrivDir {
     }
 
     /// Returns the path of the directory, if the directory exists and this scope is responsible for removing it.
-    #[cfg(feature = "test")]
     pub(crate) fn made(&self) -> Option<PathBuf> {
         match &*self.state.lock() {
             PrivDirState::Made(path) => Some(path.clone()),

@@ -67,7 +67,6 @@ pub(crate) fn shortened(directory: PathBuf) -> PathBuf {
 }
 
 /// Removes the links that [`shortened`] has made beside `directory`, and that lead into it.
-#[cfg(feature = "faults")]
 pub(crate) fn remove_short_links(directory: &Path) -> std::io::Result<()> {
     let Some((scope, name)) = directory.parent().zip(directory.file_name()) else { return Ok(()) };
     let siblings = fs::read_dir(scope)?.flatten().map(|entry| entry.path());

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-#[cfg(feature = "test")]
 use peer_base::util::timeouts;
 use peer_base::util::timeouts::Deadline;
 use peer_node::api::barrier::{Arrival, BarrierOutcome, Broken, Members, Who};
@@ -19,7 +18,6 @@ use crate::origin::{Incarnation, Snapshot};
 mod table;
 mod timeout_report;
 
-#[cfg(feature = "test")]
 use table::Wait;
 use table::{Answers, Meeting, Table, Timer, Waiting};
 use timeout_report::TimeoutReport;
@@ -36,7 +34,6 @@ pub(crate) struct Barriers {
 }
 
 /// The participants that a barrier waits for, unless it counts arrivals with `parties`.
-#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the harness restricts the participants"))]
 enum Participants {
     NodesAndOrigin,
     Nodes,
@@ -188,7 +185,6 @@ impl Barriers {
 }
 
 // Methods for the test harness, which chooses the participants, closes the barriers, and reports who is waiting.
-#[cfg(feature = "test")]
 impl Barriers {
     /// Breaks all barriers, and refuses later arrivals.
     pub(super) fn close(&self, why: &str) {

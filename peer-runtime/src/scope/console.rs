@@ -35,7 +35,6 @@ enum Sink {
     /// Standard error of this program.
     Stderr,
     /// A callback, for a test that displays its output live.
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only a test has a callback"))]
     Show(Show),
     /// The log, which the report of a failed test shows.
     Log,
@@ -151,7 +150,6 @@ impl Console {
 }
 
 // Methods for a test's console, whose log goes into the test's report.
-#[cfg(feature = "test")]
 impl Console {
     pub(super) fn of_test(show: Option<Show>) -> Self {
         Self { sink: show.map_or(Sink::Log, Sink::Show), ..Self::limited(LONGEST, KEPT) }

@@ -38,13 +38,11 @@ pub(crate) fn has_peer_tests() {
 }
 
 /// Marks the calling thread as belonging to a `#[peer_test]` or a hook. Threads that it starts inherit the mark.
-#[cfg(feature = "test")]
 pub(crate) fn mark_thread_of_test() {
     MARK.get().into_iter().flatten().for_each(|mark| mark.set());
 }
 
 /// Registers `find`, which supplies a scope for a thread that has not entered one. Runs before main.
-#[cfg(feature = "test")]
 pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
     PLAIN_TEST.get_or_init(|| find);
 }
@@ -78,7 +76,6 @@ pub(super) fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
-#[cfg(feature = "test")]
 pub(crate) fn has_entered() -> bool {
     entered().is_some()
 }
@@ -132,7 +129,6 @@ impl Scope {
     }
 
     /// Makes the calling thread belong to this scope permanently.
-    #[cfg(feature = "test")]
     pub(crate) fn enter_for_good(&self) {
         set(Some(self.clone()));
     }

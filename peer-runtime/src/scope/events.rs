@@ -12,7 +12,6 @@ use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
 use super::{program, route};
-#[cfg(feature = "faults")]
 use crate::api::incident::Incident;
 use crate::api::incidents::Incidents;
 use crate::api::observation::{self, Observation};
@@ -33,9 +32,7 @@ impl PeerEvents for Scope {
                     self.0.console.note(name, &why);
                 }
             }
-            #[cfg(feature = "faults")]
             PeerEvent::Band(band) => self.add_band(band),
-            #[cfg(feature = "faults")]
             PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
             PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
@@ -120,7 +117,6 @@ impl Adopter for Scope {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
-        #[cfg(feature = "test")]
         if !linked || !self.is_test() {
             super::survivors::register(self);
         }

@@ -10,7 +10,6 @@ use peer_node::node;
 
 use super::barriers::Barriers;
 use super::console::Console;
-#[cfg(feature = "test")]
 use super::console::Show;
 use super::lane::Lane;
 use super::peers::Peers;
@@ -19,20 +18,16 @@ use crate::api::incidents::Incidents;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
 use crate::api::warning::Policy;
-use crate::net::ScopeNetwork;
+use crate::faults::network::ScopeNetwork;
+use crate::faults::session::OnLost;
 use crate::origin::{self, ScopedNames, Start};
 use crate::resources::Resources;
 
-#[cfg(feature = "test")]
 mod ending;
-#[cfg(feature = "faults")]
 mod explorations;
-#[cfg(feature = "test")]
 mod records;
 
-#[cfg(feature = "faults")]
 pub(crate) use explorations::Replayable;
-#[cfg(feature = "test")]
 pub(crate) use records::Attachment;
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
@@ -75,12 +70,9 @@ pub(super) struct ScopeState {
     outer: Vec<Scope>,
     lane: Lane,
     network: ScopeNetwork,
-    #[cfg(feature = "test")]
     records: records::Records,
-    #[cfg(feature = "faults")]
     explorations: explorations::Explorations,
     /// What the nemesis and the histories record. Its type belongs to a later layer.
-    #[cfg(feature = "faults")]
     trial: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
     pub(super) resources: Arc<Resources>,
 }
@@ -95,7 +87,6 @@ impl Scope {
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
-    #[cfg(feature = "test")]
     pub(crate) fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name));
         Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
@@ -128,11 +119,8 @@ impl Scope {
             network: ScopeNetwork::inside(outer.last().map(Self::network)),
             outer,
             lane: Lane::default(),
-            #[cfg(feature = "test")]
             records: records::Records::new(),
-            #[cfg(feature = "faults")]
             explorations: Default::default(),
-            #[cfg(feature = "faults")]
             trial: OnceLock::new(),
             resources: Arc::new(resources),
         }))
@@ -189,13 +177,12 @@ impl Scope {
 
     /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
     /// prints a note.
-    #[cfg(feature = "test")]
-    pub(crate) fn on_network_lost(&self) -> impl FnOnce(String) + Send + use<> {
+    pub(crate) fn on_network_lost(&self) -> OnLost {
         let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
-        move |report| match listener {
+        Box::new(move |report| match listener {
             Some(listener) => listener(report),
             None => console.note("", &report),
-        }
+        })
     }
 
     pub(crate) fn barriers(&self) -> &Arc<Barriers> {
@@ -217,7 +204,6 @@ impl Scope {
     }
 
     /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
-    #[cfg(feature = "faults")]
     pub(crate) fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
         Arc::clone(self.0.trial.get_or_init(|| new())).downcast().expect("all trials have the same type")
     }

@@ -1,8 +1,6 @@
 //! Records what the test itself did, for the timeline of a failed test: the lines that it printed, and its attempts in
 //! `eventually`.
 
-#![cfg_attr(not(feature = "harness"), allow(dead_code, reason = "there are no bundles"))]
-
 use std::collections::VecDeque;
 use std::panic::Location;
 use std::time::Instant;

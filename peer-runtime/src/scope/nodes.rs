@@ -34,7 +34,6 @@ use crate::origin::{Peer, Start};
 #[derive(Clone, Debug)]
 pub struct Nodes(Vec<Peer>);
 
-#[cfg(feature = "test")]
 impl Nodes {
     pub(crate) fn new(nodes: Vec<Peer>) -> Self {
         Self(nodes)

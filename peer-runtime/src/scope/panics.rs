@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
-#[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
 use peer_node::diag::panic::{Frames, RemotePanic};
 use peer_report::facts::line::{Line, LineKind};
@@ -33,13 +32,11 @@ struct Panicked {
 
 /// Holds the panics of a scope until they are reported.
 pub(crate) struct Panics {
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` records panics"))]
     since: Instant,
     state: Mutex<PanicLog>,
 }
 
 struct PanicLog {
-    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` records panics"))]
     count: usize,
     kept: BoundedLog<Panicked>,
     /// Set when the report is written. Later panics are printed.
@@ -55,7 +52,6 @@ impl Panics {
     }
 
     /// Records a panic. Returns false if the report has already been written.
-    #[cfg(feature = "harness")]
     pub(super) fn add(&self, record: &Record, is_printed: bool) -> bool {
         let thread = std::thread::current();
         let mut panicked = Panicked {

@@ -8,7 +8,6 @@ use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
 use crate::origin::{Incarnation, Peer};
-#[cfg(feature = "test")]
 use crate::{origin::Snapshot, process::host::HostLease};
 
 /// The maximum number of down peers that are remembered for a report.
@@ -41,7 +40,6 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
-#[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only tests ask about survivors"))]
 pub(super) struct Process {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
@@ -121,7 +119,6 @@ impl Peers {
 }
 
 // Methods for ending a test's scope and for writing its report.
-#[cfg(feature = "test")]
 impl Peers {
     pub(super) async fn started(&self) {
         // `wait_for` fails only if the sender is dropped, and `self` owns the sender.

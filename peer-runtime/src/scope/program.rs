@@ -18,7 +18,6 @@ enum End {
     /// The program simply exits, and the keeper ends the peers.
     Exit,
     /// When the program exits, the harness stops the peers, reports their crashes and removes the directory.
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "there is no harness"))]
     Harness,
     /// The harness has begun to end the scope.
     HarnessBegun { has_crash: bool },
@@ -27,7 +26,6 @@ enum End {
 static END: Mutex<End> = Mutex::new(End::Exit);
 
 /// Declares that the harness ends the scope of the program when this process exits.
-#[cfg(feature = "test")]
 pub(crate) fn let_harness_end() {
     *END.lock() = End::Harness;
 }
@@ -38,7 +36,6 @@ pub(super) fn is_ended_by_harness() -> bool {
 
 /// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
 /// `PeerDown::Crash` went down while `end` ran.
-#[cfg(feature = "test")]
 pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
     if replace(End::Harness, End::HarnessBegun { has_crash: false }) {
         end();
@@ -55,7 +52,6 @@ pub(super) fn may_exit_after_crash() -> bool {
     *end == End::Exit
 }
 
-#[cfg(feature = "test")]
 fn replace(old: End, new: End) -> bool {
     let mut end = END.lock();
     let is_old = *end == old;

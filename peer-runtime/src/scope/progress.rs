@@ -26,7 +26,6 @@ impl Progress {
     }
 
     /// Returns the text for the progress line of a terminal.
-    #[cfg(feature = "harness")]
     pub(crate) fn text(&self) -> Option<String> {
         Some(self.current.lock().as_ref()?.0.clone())
     }

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::READ;
-#[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
 
 use super::handle::Scope;
@@ -81,7 +80,6 @@ pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
 /// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That
 /// is the case if the thread belongs to no test, if the report is already written, or if `PRINTS_LIVE` is set and the
 /// test displays its output live.
-#[cfg(feature = "harness")]
 pub(crate) fn take_panic<const PRINTS_LIVE: bool>(record: &Record) -> bool {
     current::test().is_some_and(|test| test.take_panic(record, PRINTS_LIVE))
 }

@@ -40,7 +40,6 @@ impl<T> BoundedLog<T> {
 }
 
 // Methods that a test's report uses to remove entries from a log.
-#[cfg(feature = "test")]
 impl<T> BoundedLog<T> {
     /// Removes the entries for which `keep` is false. They do not count as dropped.
     pub(crate) fn retain(&mut self, keep: impl Fn(&T) -> bool) {

@@ -7,14 +7,11 @@
 mod directories;
 mod private_layout;
 mod programs;
-#[cfg(feature = "test")]
 pub(crate) mod test_target;
 
 #[cfg(hosts)]
 pub(crate) use directories::is_built;
-#[cfg(feature = "test")]
 pub(crate) use directories::workspace_root;
 pub(crate) use directories::{Profile, output_dir};
-#[cfg(feature = "test")]
 pub(crate) use private_layout::has_name_of_test;
 pub(crate) use programs::{build_command, outdated, relocated};

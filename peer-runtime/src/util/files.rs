@@ -1,7 +1,6 @@
 //! Lists the files that a peer should find in its directory, and copies them there.
 
 use std::collections::HashSet;
-#[cfg(any(hosts, feature = "harness"))]
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
@@ -11,7 +10,6 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 /// A file from the directory of a node on another host.
-#[cfg(any(hosts, feature = "harness"))]
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct FetchedFile {
     /// The file's path, relative to the node's directory.
@@ -21,7 +19,6 @@ pub(crate) struct FetchedFile {
     pub(crate) content: Result<Vec<u8>, String>,
 }
 
-#[cfg(any(hosts, feature = "harness"))]
 pub(crate) fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))

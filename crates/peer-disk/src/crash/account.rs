@@ -4,8 +4,9 @@ use std::collections::HashSet;
 use std::fmt;
 use std::path::PathBuf;
 
+use peer_report::facts::disk::words::{RANGE_SYNC, pages};
+
 use super::snapshot::{Loss, Reshaping, Snapshot, Versions};
-use crate::words::{RANGE_SYNC, pages};
 
 /// The maximum number of files, and of name changes, that the text lists.
 const LISTED: usize = 20;

@@ -8,6 +8,8 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use peer_inspect::BlockedStack;
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
 use peer_seccomp::Answer;
 use rustix::io::Errno;
 use tokio::sync::oneshot;
@@ -21,9 +23,7 @@ use super::recorder::{LATENCY, Recorder};
 use super::restore::restore;
 use crate::crash::{Recording, SyncCall};
 use crate::event::Event;
-use crate::loss::PowerLoss;
 use crate::os::{self, Created, Creation, Effect, Inode};
-use crate::sync_fault::SyncFault;
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
 
@@ -367,7 +367,7 @@ impl Controller {
         let seed = tear.or(self.faults.tear());
         let account = seed.map(|seed| capture::tear(&mut self.image, seed)).transpose()?;
         let mut loss = restore(&self.image)?;
-        loss.tear = seed.zip(account);
+        loss.tear = seed.zip(account.map(|account| (!account.is_empty()).then(|| account.to_string())));
         loss.exempt.extend(self.image.exempt.iter().cloned());
         loss.has_synced = self.has_synced || !loss.exempt.is_empty();
         self.faults.lost_power(&loss, self.synced_outside.take());

@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 
 use peer_base::util::threads;
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
 use peer_seccomp::{Answer, Listener};
 use tokio::sync::oneshot;
 
@@ -18,9 +20,7 @@ use super::queue::Call;
 use super::recorder::Recorder;
 use crate::crash::Recording;
 use crate::event::Observer;
-use crate::loss::PowerLoss;
 use crate::os::{ListenerInbox, is_plain_write, synced_length};
-use crate::sync_fault::SyncFault;
 
 #[derive(Clone, Debug)]
 pub struct Device {

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
+
 use crate::event::{Event, Observer};
-use crate::loss::PowerLoss;
-use crate::sync_fault::SyncFault;
 
 /// A limitation of the disk simulation. Each kind is noted at most once on the peer's console.
 #[derive(PartialEq, Eq, Hash)]

@@ -10,12 +10,12 @@ use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use peer_base::util::name::random_name;
+use peer_report::facts::disk::loss::{FileLoss, NameChange, PowerLoss};
 
 use super::image::Image;
 use super::live::{self, about};
 use super::mirror;
 use crate::crash::{Content, PAGE};
-use crate::loss::{FileLoss, NameChange, PowerLoss};
 use crate::os::{Birth, Inode, InodeId, is_mount_point};
 
 /// A file that survives the power loss. It can be of any type except a directory.

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-/// A simulated machine in a [`Net`](crate::Net), with its own IP address, host name and ports. Several peers can share
+/// A simulated machine in a `Net`, with its own IP address, host name and ports. Several peers can share
 /// an endpoint.
 ///
 /// Needs the feature `faults`.
@@ -39,9 +39,8 @@ impl Endpoint {
 
     /// Returns the host name of this endpoint: `n1`, `n2` and so on. Peers in the network can resolve the name, but the
     /// test cannot.
-    #[cfg(feature = "faults")]
     pub fn host_name(&self) -> String {
-        peer_switch::subnet::host_name(self.host())
+        peer_base::util::network_host::host_name(self.host())
     }
 
     /// The host number, which is the last byte of the IP address.

@@ -75,16 +75,6 @@ impl FromInputs<'_> for Nodes {
     }
 }
 
-#[cfg(feature = "faults")]
-#[diagnostic::do_not_recommend]
-impl FromInputs<'_> for crate::scope::network::Net {
-    const REQUIRES: Requirement = Requirement::Network;
-
-    fn from_inputs(_: &Inputs) -> Self {
-        Self::current().expect("a function that takes a network runs in a scope that has one")
-    }
-}
-
 impl FromInputs<'_> for Rank {
     const REQUIRES: Requirement = Requirement::Rank;
 

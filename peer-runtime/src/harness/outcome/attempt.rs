@@ -5,7 +5,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use peer_inspect::Connection;
 use peer_report::cause::first_cause::FirstCause;
-#[cfg(feature = "faults")]
 use peer_report::facts::replay::Replay;
 use peer_report::facts::timeline::TestActivity;
 use peer_report::problem::Problem;
@@ -13,11 +12,10 @@ use peer_report::report::Attempt;
 
 use super::collect::Failure;
 use super::peers::Peers;
+use crate::faults::session::NetworkReport;
 #[cfg(feature = "harness")]
 use crate::harness::bundle;
-#[cfg(feature = "faults")]
 use crate::harness::rerun;
-use crate::net::NetworkReport;
 use crate::origin::Snapshot;
 use crate::scope::{self, Attachment, Scope};
 
@@ -61,7 +59,6 @@ impl AttemptOutcome {
         self.contents.attachments = scope.attachments();
         self.attempt.bundle.test = scope.lane().entries(scope.since());
         self.seed = scope.network().seed();
-        #[cfg(feature = "faults")]
         if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
             let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
             self.attempt.bundle.replay = Some(Replay { variable, file, command, can_shrink: false });

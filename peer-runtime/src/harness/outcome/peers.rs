@@ -83,7 +83,7 @@ impl Peers {
 
     fn sampled(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::of(scope);
-        if !cfg!(stacks) {
+        if !peer_inspect::CAN_INSPECT {
             return peers;
         }
         let ask = |name: &str| peers.all().find(|peer| peer.name() == name)?.copied_stacks(deadline);

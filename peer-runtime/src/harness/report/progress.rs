@@ -99,7 +99,6 @@ impl Progress {
         }
         for ProgressEntry { running, .. } in &self.entries {
             text.push_str(&format!("  {} ({}s)", running.name, running.since.elapsed().as_secs()));
-            #[cfg(feature = "faults")]
             text.extend(running.scope.progress().text().map(|progress| format!(": {progress}")));
         }
         Palette::Plain.sanitize(&text).into_owned()

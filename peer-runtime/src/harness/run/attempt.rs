@@ -105,7 +105,6 @@ pub(super) fn run(
     if has_report {
         outcome.keep_files(&scope);
         outcome.note_tracing();
-        #[cfg(feature = "faults")]
         if let (Some(Problem::TimedOut(_)), Some(progress)) = (&outcome.attempt.problem, scope.progress().finish()) {
             let hint = "the `timetrap` must cover its `budget`, its `check_timeout` and shrinking; a check that \
                 blocks its thread cannot time out, and needs `spawn_blocking`";

@@ -13,6 +13,7 @@ use peer_report::verdict::{SkippedBy, Verdict};
 use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
 use super::group_scope::GroupScope;
+use super::nemesis::{self, Attempting, OnStart};
 use super::options::Options;
 use super::permits::Limiter;
 use super::results::Results;
@@ -381,8 +382,15 @@ impl Scheduler<'_> {
             };
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
-                super::nemesis::attempt(test, self.sink, &is_pointless, &on_start, |on_start| {
+                let run = |on_start: OnStart<'_>| {
                     attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
+                };
+                nemesis::attempt(Attempting {
+                    test,
+                    sink: self.sink,
+                    is_pointless: &is_pointless,
+                    on_start: &on_start,
+                    run: &run,
                 })
             });
             let init_failed = matches!(last.attempt.problem, Some(Problem::Init { .. }));

@@ -228,7 +228,11 @@ impl Worker {
         // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its pending calls, which
         // would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
-            let place = if cfg!(stacks) && problem.is_timeout() { self.place().map(Place::of_reply) } else { None };
+            let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
+                self.place().map(Place::of_reply)
+            } else {
+                None
+            };
             let peers = Peers::after(&self.scope, Some(&problem));
             (Err(problem), Peers { place, ..peers })
         });

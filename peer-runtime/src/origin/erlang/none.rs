@@ -3,7 +3,6 @@
 use std::io;
 use std::os::fd::OwnedFd;
 
-#[cfg(feature = "test")]
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::Error;
 use tokio::task::JoinHandle;
@@ -12,7 +11,6 @@ use crate::api::options::StartOptions;
 use crate::origin::connection::ConnectionContext;
 use crate::origin::erlang_peer::ErlangPeer;
 use crate::origin::handle::LaunchSpec;
-#[cfg(feature = "test")]
 use crate::origin::incarnation::Incarnation;
 use crate::process::client::SpawnRequest;
 use crate::protocol::link::tcp::Listener;
@@ -40,7 +38,6 @@ pub(super) fn attach_tunnel(_: ConnectionContext, _: &mut Vec<JoinHandle<()>>) -
     Err(io::ErrorKind::Unsupported.into())
 }
 
-#[cfg(feature = "test")]
 pub(super) fn places(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
     Vec::new()
 }

@@ -21,7 +21,7 @@ use super::schedule::{PATIENCE, Schedule};
 use super::status::{Interrupt, Miss, ReadyStatus};
 use super::{check, http, port, probe, protocol, socket};
 use crate::api::options::{Exec, ReadyCondition, Request, Server, StartOptions, WaitBoot, abstract_name};
-use crate::net;
+use crate::faults::table;
 use crate::process::client::SpawnRequest;
 use crate::process::host::{self, HostConnection};
 use crate::process::launch;
@@ -267,7 +267,7 @@ impl Attempts {
     async fn probe_request(&self, command: &Exec) -> io::Result<SpawnRequest> {
         let current_dir = self.directory.clone();
         let mut request = SpawnRequest { current_dir, ..launch::beside(command, &self.options) };
-        net::enter(&self.options, &mut request).await.map_err(io::Error::other)?;
+        table::enter(&self.options, &mut request).await.map_err(io::Error::other)?;
         Ok(request)
     }
 

@@ -9,11 +9,11 @@ use socket2::SockRef;
 use tokio::net::TcpStream;
 
 use crate::api::options::Endpoint;
-use crate::net;
+use crate::faults::table;
 
 /// Connects to the listener at `at`. The error describes why connecting failed.
 pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<TcpStream, String> {
-    match io_thread::within(Deadline::after(ANSWER), net::connect_from(from, at)).await {
+    match io_thread::within(Deadline::after(ANSWER), table::connect_from(from, at)).await {
         None => Err(format!("no answer within {}", display(ANSWER))),
         Some(Err(error)) => Err(error.to_string()),
         Some(Ok(stream)) => {

@@ -3,7 +3,6 @@
 use crate::os::procfs::{self, Proc};
 
 /// Returns how many bytes of memory are available to new processes.
-#[cfg(feature = "test")]
 pub(crate) fn available_memory() -> Option<u64> {
     // In a container, `/proc/meminfo` shows the memory of the whole machine. This file has the container's own limit,
     // or `max`. The used part of the limit is not subtracted: most of it is cache, which the kernel can free.
@@ -17,7 +16,6 @@ pub(crate) fn out_of_memory_kills() -> u64 {
 }
 
 /// Where the kernel writes core files, as core(5) describes.
-#[cfg(feature = "harness")]
 pub(crate) fn core_pattern() -> Option<String> {
     procfs::sysctl("kernel/core_pattern").ok()
 }

@@ -6,12 +6,10 @@ use std::path::PathBuf;
 
 // Queries for information that callers can do without. These stubs return an empty or default value.
 
-#[cfg(feature = "test")]
 pub(crate) fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
     Vec::new()
 }
 
-#[cfg(feature = "test")]
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }
@@ -20,7 +18,6 @@ pub(crate) fn out_of_memory_kills() -> u64 {
     0
 }
 
-#[cfg(feature = "harness")]
 pub(crate) fn core_pattern() -> Option<String> {
     None
 }
@@ -37,7 +34,6 @@ pub(crate) fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     Vec::new()
 }
 
-#[cfg(feature = "test")]
 pub(crate) fn stderr_of_parent() -> Option<std::fs::File> {
     None
 }

@@ -210,7 +210,6 @@ impl Process {
     }
 
     /// Returns a note on how tracing may have changed the process's behaviour, and how to turn tracing off.
-    #[cfg(any(hosts, feature = "test"))]
     pub(crate) fn tracing_remark(&self) -> Option<String> {
         self.crash_watch.get().map_or_else(|| self.far_remark.lock().clone(), CrashWatch::remark)
     }
@@ -231,7 +230,6 @@ impl Process {
     }
 
     /// Whether the origin has asked the keeper to kill this process.
-    #[cfg(feature = "faults")]
     pub(crate) fn is_to_end(&self) -> bool {
         self.is_to_end.load(Ordering::Acquire)
     }

@@ -46,7 +46,6 @@ pub(crate) fn run_by(parent: u32) {
 }
 
 /// The test runner that started this test executable, if it is known.
-#[cfg(feature = "harness")]
 pub(crate) fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
@@ -56,7 +55,6 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
 /// ended the parent test runner.
-#[cfg(feature = "harness")]
 pub(crate) fn interrupted() {
     INTERRUPTED.store(true, Ordering::SeqCst);
     let current = CURRENT.lock().clone();

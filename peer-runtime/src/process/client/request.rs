@@ -27,7 +27,6 @@ pub(crate) enum Stdin {
     /// A pipe to which the origin writes.
     Pipe,
     /// A socket on which the process also sends replies.
-    #[cfg_attr(not(feature = "faults"), allow(dead_code, reason = "only the switch of a network needs it"))]
     Socket,
     /// `/dev/null`. Programs can tell it from an empty pipe: ripgrep, for example, searches a pipe instead of its
     /// directory.

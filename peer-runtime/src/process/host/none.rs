@@ -9,7 +9,6 @@ use crate::api::options::StartOptions;
 use crate::api::peer_ip::HostAddress;
 use crate::diag::boot::{HostFailure, HostProblem};
 use crate::process::client::{self, SpawnRequest, Spawned};
-#[cfg(feature = "harness")]
 use crate::util::files::FetchedFile;
 use crate::util::files::{CopiedFile, Placed};
 
@@ -48,7 +47,6 @@ impl HostConnection {
 pub(crate) enum HostLease {}
 
 impl HostLease {
-    #[cfg(feature = "harness")]
     pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
         match *self {}
     }
@@ -63,7 +61,6 @@ impl HostLease {
 }
 
 // Methods that are used when a test's scope ends.
-#[cfg(feature = "test")]
 impl HostLease {
     pub(crate) fn has_own_dir(&self) -> bool {
         match *self {}

@@ -25,7 +25,6 @@ const SSH_CONNECT: Duration = Duration::from_secs(5);
 /// The start of the line that a host prints to request a file. The host then reads the file from standard input.
 pub(crate) const NEEDS: &str = "peer needs a file for ";
 /// The start of the line that a guard prints when it fails to remove its host.
-#[cfg(feature = "test")]
 pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
 
 /// Identifies the current executable, which runs on the host as the relay.

@@ -46,14 +46,12 @@ fn spread(hosts: Vec<Host>) -> Vec<Host> {
 }
 
 /// Returns the reason why the placement variables are invalid, or `None` if they are valid.
-#[cfg(feature = "test")]
 pub(crate) fn problem() -> Option<&'static str> {
     HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
 /// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
 /// hosts together count as one.
-#[cfg(feature = "test")]
 pub(crate) fn machines() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
     let hosts = HOSTS.as_deref().unwrap_or_default();

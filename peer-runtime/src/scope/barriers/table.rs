@@ -35,7 +35,6 @@ pub(super) struct Waiting {
     /// The name of the participant in messages.
     pub(super) label: String,
     /// The scope of the thread that arrived; `None` for a node.
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the report of a test reads it"))]
     pub(super) by: Option<u64>,
     pub(super) since: Instant,
     /// Whether the test would receive the error if this wait failed.
@@ -166,13 +165,11 @@ impl Table {
         self.meetings.extract_if(.., |(_, meeting)| is_concerned(meeting)).map(|(_, meeting)| meeting).collect()
     }
 
-    #[cfg(feature = "test")]
     pub(super) fn take_all(&mut self) -> Vec<Meeting> {
         self.meetings.drain(..).map(|(_, meeting)| meeting).collect()
     }
 
     /// Whether the node waits at the barrier `name`.
-    #[cfg(feature = "test")]
     pub(super) fn has_arrived(&self, node: &str, name: &str) -> bool {
         self.find(name).is_ok_and(|at| self.meetings[at].1.has_node(node))
     }

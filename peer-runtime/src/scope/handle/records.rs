@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
-#[cfg(feature = "harness")]
 use peer_node::diag::panic::Record;
 use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
@@ -87,7 +86,6 @@ impl Scope {
         comments
     }
 
-    #[cfg(feature = "faults")]
     pub(crate) fn add_band(&self, band: &FaultBand) {
         self.0.records.bands.lock().push(band.clone(), 1);
     }
@@ -114,7 +112,6 @@ impl Scope {
     }
 
     /// Records a panic from a thread of this scope, for the report. Returns false if the caller must print the panic.
-    #[cfg(feature = "harness")]
     pub(in crate::scope) fn take_panic(&self, record: &Record, prints_if_live: bool) -> bool {
         let is_printed = prints_if_live && self.0.console.is_live();
         self.0.records.panics.add(record, is_printed) && !is_printed

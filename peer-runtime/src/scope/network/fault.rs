@@ -7,7 +7,7 @@ use peer_switch::rule::{Hosts, Rule};
 use peer_switch::subnet::host_name;
 
 use crate::api::options::Endpoint;
-use crate::net::switched::session::Session;
+use crate::injection::switched::session::NetworkSession;
 use crate::scope::handle::Scope;
 
 /// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
@@ -24,7 +24,7 @@ use crate::scope::handle::Scope;
 /// ```
 #[derive(Clone, Debug)]
 pub struct NetFault {
-    session: Arc<Session>,
+    session: Arc<NetworkSession>,
     number: u64,
 }
 
@@ -46,7 +46,7 @@ pub(super) type Side = Vec<(String, Option<Endpoint>)>;
 pub(super) struct Operation {
     pub(super) name: &'static str,
     pub(super) scope: Scope,
-    pub(super) session: Arc<Session>,
+    pub(super) session: Arc<NetworkSession>,
 }
 
 impl Operation {

@@ -1,5 +1,6 @@
 //! The handle through which a test injects network faults.
 
+use std::any::Any;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,7 +13,8 @@ use super::endpoints::Endpoints;
 use super::fault::{self, NetFault, Operation};
 use super::link::Link;
 use crate::api::options::Endpoint;
-use crate::net::switched::session::Session;
+use crate::faults::session::Session;
+use crate::injection::switched::session::NetworkSession;
 use crate::origin::Peer;
 use crate::scope::current;
 use crate::scope::handle::Scope;
@@ -42,7 +44,7 @@ use crate::scope::handle::Scope;
 #[derive(Clone)]
 pub struct Net {
     scope: Scope,
-    session: Arc<Session>,
+    session: Arc<NetworkSession>,
 }
 
 impl Net {
@@ -66,14 +68,18 @@ impl Net {
     /// ```
     pub async fn create() -> Result<Self, Error> {
         let scope = current::checked("creating a network")?;
-        let session = scope.network().create(scope.on_network_lost()).await?;
-        Ok(Self { scope, session })
+        scope.network().create(scope.on_network_lost()).await?;
+        Ok(Self::of(scope).expect("the scope has just got a network"))
     }
 
     /// Returns the network of the current scope, if it has one.
     pub fn current() -> Option<Self> {
-        let scope = current::scope()?;
-        Some(Self { session: scope.network().session().ok()??, scope })
+        Self::of(current::scope()?)
+    }
+
+    fn of(scope: Scope) -> Option<Self> {
+        let session: Arc<dyn Any + Send + Sync> = scope.network().session().ok()??;
+        Some(Self { session: session.downcast().ok()?, scope })
     }
 
     /// Creates the context for one method call. If a test uses its group's `Net`, the call is attributed to the test

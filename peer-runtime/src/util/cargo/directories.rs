@@ -27,7 +27,6 @@ impl<'a> Profile<'a> {
     }
 
     /// The profile directory that contains `program`.
-    #[cfg(any(feature = "harness", hosts, test))]
     pub(crate) fn of(program: &'a Path) -> Option<Self> {
         private_layout::profile_of(program).or_else(|| program.ancestors().find(|folder| is_own(folder))).map(Self)
     }

@@ -37,13 +37,11 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
 }
 
 /// Whether this executable has a file name that cargo gives to test targets.
-#[cfg(feature = "test")]
 pub(crate) fn has_name_of_test() -> bool {
     hash_of_test(&name::own_path()).is_some()
 }
 
 /// Reads the fingerprint of a test executable, which is the only record of its features. A nextest archive has none.
-#[cfg(feature = "test")]
 pub(super) fn fingerprint(executable: &Path, profile: &Path, package: &str) -> Option<Vec<u8>> {
     let old = profile.join(format!(".fingerprint/{package}-{}", hash_of_test(executable)?));
     let new = executable.parent()?.with_file_name("fingerprint");

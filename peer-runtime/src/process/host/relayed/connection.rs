@@ -190,7 +190,6 @@ impl HostConnection {
     }
 
     /// Requests the files in a directory on the host.
-    #[cfg(feature = "harness")]
     pub(super) fn fetch(&self, directory: &Path) -> oneshot::Receiver<Vec<FetchedFile>> {
         let (number, (answer, files)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.fetches.lock().insert(number, answer);
@@ -200,7 +199,6 @@ impl HostConnection {
 
     /// Removes a test's directory on the host, or marks it to be kept if `keeps` is true. `here` is the test's
     /// directory on this machine. Returns the path on the host.
-    #[cfg(feature = "test")]
     pub(super) fn clear(&self, here: &Path, keeps: bool) -> PathBuf {
         let directory = here.file_name().unwrap_or_default().to_owned();
         let path = Path::new(&self.hello.directory).join(&directory);
@@ -218,7 +216,6 @@ impl HostConnection {
 
     /// Shuts down the relay and all its descendants. Fails with the reason if the host's container, pod or job could
     /// not be removed.
-    #[cfg(feature = "test")]
     pub(super) async fn finish(&self) -> Result<(), String> {
         self.is_finishing.store(true, Ordering::Release);
         self.begin_to_finish();

@@ -16,7 +16,6 @@ use tokio::task::JoinHandle;
 
 use crate::api::options::Signal;
 use crate::process::client::{self, Process, SpawnRequest, Spawned};
-#[cfg(feature = "test")]
 use crate::process::launch::NOT_REMOVED;
 
 /// How many bytes of a launcher's most recent output are kept.
@@ -77,7 +76,6 @@ impl LauncherProcess {
     }
 
     /// Returns the error message if the guard could not remove its host. Call it after [`finish`](Self::finish).
-    #[cfg(feature = "test")]
     pub(super) fn failed_removal(&self) -> Option<String> {
         if !self.process.has_ended() {
             return Some(

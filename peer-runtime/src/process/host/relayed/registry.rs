@@ -2,7 +2,6 @@
 //! separate host for each peer.
 
 use std::io;
-#[cfg(feature = "test")]
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,7 +15,6 @@ use crate::api::options::{Host, Launcher, StartOptions};
 use crate::diag::boot::HostFailure;
 use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
-#[cfg(feature = "harness")]
 use crate::util::files::FetchedFile;
 
 /// How long an exiting process waits for its connections to other hosts to close.
@@ -125,7 +123,6 @@ pub(crate) extern "C" fn leave_all() {
 #[derive(Clone, Debug)]
 pub(crate) struct HostLease {
     key: Key,
-    #[cfg_attr(not(feature = "test"), allow(dead_code, reason = "only the end of a test reads it"))]
     has_own_dir: bool,
 }
 
@@ -136,7 +133,6 @@ impl HostLease {
     }
 
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
-    #[cfg(feature = "harness")]
     pub(crate) async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
         existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
     }
@@ -157,7 +153,6 @@ impl HostLease {
 }
 
 // Methods that are used when a test's scope ends.
-#[cfg(feature = "test")]
 impl HostLease {
     pub(crate) fn has_own_dir(&self) -> bool {
         self.has_own_dir

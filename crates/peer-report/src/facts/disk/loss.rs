@@ -3,7 +3,6 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use super::crash::Account;
 use super::words::{RANGE_SYNC, count, pages};
 
 /// The unsynced changes that `Peer::power_off` has undone. `Display` lists the affected files
@@ -21,13 +20,15 @@ use super::words::{RANGE_SYNC, count, pages};
 pub struct PowerLoss {
     files: Vec<FileLoss>,
     /// The files that could not lose data, because they were written synchronously.
-    pub(super) exempt: Vec<PathBuf>,
+    #[doc(hidden)]
+    pub exempt: Vec<PathBuf>,
     had_files: bool,
     /// Whether the node has ever synced anything in its directory.
     #[doc(hidden)]
     pub has_synced: bool,
-    /// The seed of a torn power loss, and what it has kept.
-    pub(super) tear: Option<(u64, Account)>,
+    /// The seed of a torn power loss, and the list of the unsynced changes that it has kept or lost, if there were any.
+    #[doc(hidden)]
+    pub tear: Option<(u64, Option<String>)>,
 }
 
 /// The changes that a power loss has undone in one file or directory: written bytes, a name change, or both.
@@ -42,18 +43,25 @@ pub struct PowerLoss {
 /// ```
 #[derive(Clone, Debug)]
 pub struct FileLoss {
-    pub(super) path: PathBuf,
-    pub(super) bytes: u64,
-    pub(super) truncated: u64,
-    pub(super) change: NameChange,
+    #[doc(hidden)]
+    pub path: PathBuf,
+    #[doc(hidden)]
+    pub bytes: u64,
+    #[doc(hidden)]
+    pub truncated: u64,
+    #[doc(hidden)]
+    pub change: NameChange,
     /// Whether the node has called `sync_file_range` on the file since its last sync.
-    pub(super) has_range_sync: bool,
+    #[doc(hidden)]
+    pub has_range_sync: bool,
     /// The pages that a failed sync has dropped.
-    pub(super) dropped_pages: Vec<u64>,
+    #[doc(hidden)]
+    pub dropped_pages: Vec<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum NameChange {
+#[doc(hidden)]
+pub enum NameChange {
     None,
     Removed,
     /// The power loss has undone a rename, so the file is back at this path.
@@ -62,7 +70,8 @@ pub(super) enum NameChange {
 }
 
 impl PowerLoss {
-    pub(super) fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
+    #[doc(hidden)]
+    pub fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
         files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
         Self { files, exempt: Vec::new(), had_files, has_synced: false, tear: None }
     }
@@ -96,11 +105,13 @@ impl PowerLoss {
     }
 
     /// Whether the power loss was torn, and had an unsynced change to keep or lose.
-    pub(super) fn has_torn(&self) -> bool {
-        self.tear.as_ref().is_some_and(|(_, account)| !account.is_empty())
+    #[doc(hidden)]
+    pub fn has_torn(&self) -> bool {
+        self.tear.as_ref().is_some_and(|(_, account)| account.is_some())
     }
 
-    pub(super) fn summary(&self) -> String {
+    #[doc(hidden)]
+    pub fn summary(&self) -> String {
         let torn = self.seed().map(|seed| format!("torn with seed {seed}, ")).unwrap_or_default();
         torn + &match self.files.len() as u64 {
             0 if self.has_torn() => "all unsynced changes were kept".to_owned(),
@@ -132,7 +143,7 @@ impl fmt::Display for PowerLoss {
         self.files.iter().try_for_each(|file| write!(f, "\n  {file}"))?;
         self.exempt.iter().try_for_each(|path| write!(f, "\n  {path:?} was not tested (it has synchronous writes)"))?;
         match &self.tear {
-            Some((_, account)) if self.has_torn() => {
+            Some((_, Some(account))) => {
                 write!(f, "\nthe unsynced changes, in pages of 4096 bytes:{account}")
             }
             _ => Ok(()),

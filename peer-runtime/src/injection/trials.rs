@@ -16,6 +16,7 @@ use crate::harness::declare::Test;
 use crate::harness::event::{EventSink, Note};
 use crate::harness::outcome::AttemptOutcome;
 use crate::harness::rerun;
+use crate::harness::run::nemesis::{Attempting, OnStart};
 use crate::history;
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Played, SCHEDULE_FILE, Schedule, Trial, shrink_limit};
@@ -51,15 +52,7 @@ fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial, may_check: bool) {
 
 /// Runs one attempt of `test`. If the attempt fails, adds the fault schedule to the outcome. Also shrinks the schedule
 /// if `PEER_SHRINK` asks for that.
-///
-/// `run` must run the test once. It receives a callback, which it must call with the scope of that test run.
-pub(crate) fn attempt(
-    test: &Test,
-    sink: &EventSink,
-    is_pointless: &dyn Fn() -> bool,
-    on_start: &dyn Fn(&Scope),
-    run: impl Fn(&dyn Fn(&Scope)) -> AttemptOutcome,
-) -> AttemptOutcome {
+pub(crate) fn attempt(Attempting { test, sink, is_pointless, on_start, run }: Attempting<'_>) -> AttemptOutcome {
     let trial = Arc::new(Trial { is_attempt: true, ..Trial::default() });
     let (notes, path) = (sink.clone(), test.path());
     let printer: Arc<Printer> = Arc::new(move |text| notes.note(&path, Note::Progress(text)));
@@ -138,23 +131,23 @@ impl Symptom {
     }
 }
 
-struct Rerun<'a, R> {
+struct Rerun<'a> {
     test: &'a Test,
     sink: &'a EventSink,
     is_pointless: &'a dyn Fn() -> bool,
-    run: R,
+    run: &'a dyn Fn(OnStart<'_>) -> AttemptOutcome,
     symptom: Symptom,
     /// The seed of the failed attempt's workload.
     seed: Arc<OnceLock<u64>>,
 }
 
-impl<R> Rerun<'_, R> {
+impl Rerun<'_> {
     fn progress(&self, text: &str) {
         self.sink.note(&self.test.path(), Note::Progress(text.to_owned()));
     }
 }
 
-impl<R: Fn(&dyn Fn(&Scope)) -> AttemptOutcome> Subject for Rerun<'_, R> {
+impl Subject for Rerun<'_> {
     fn fails(&mut self, schedule: &Schedule, label: &str) -> Option<bool> {
         if (self.is_pointless)() {
             return None;

@@ -6,8 +6,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_switch::network::{Network, unblocked};
 use peer_switch::protocol::{Hits, Request, Traffic};
@@ -19,11 +19,15 @@ use tokio::task::AbortHandle;
 use crate::api::options::Endpoint;
 use crate::diag::caveat::Doubt;
 use crate::diag::fault_band::FaultBand;
-use crate::net::report::NetworkReport;
+use crate::faults::device::Answer;
+use crate::faults::session::{NetworkReport, Session};
 use crate::process::client::Process;
 
+/// The environment variable that can turn the seccomp filter off.
+const FILTER: &str = "PEER_NET_FILTER";
+
 #[derive(Debug)]
-pub(crate) struct Session {
+pub(crate) struct NetworkSession {
     network: Arc<Network>,
     /// The switch, if this scope owns the network. Otherwise an enclosing group owns it.
     switch: Option<Arc<Process>>,
@@ -44,47 +48,17 @@ struct SessionState {
     is_closed: bool,
 }
 
-impl Session {
+impl NetworkSession {
     pub(super) fn new(network: Arc<Network>, switch: Option<Arc<Process>>) -> Arc<Self> {
         Arc::new(Self { network, switch, state: Mutex::default(), labels: Mutex::default() })
-    }
-
-    /// Creates a session on the same network for a nested scope.
-    pub(super) fn inner(&self) -> Arc<Self> {
-        Self::new(Arc::clone(&self.network), None)
     }
 
     fn endpoint(&self, host: u8) -> Endpoint {
         Endpoint { network: self.network.setup.id, ip: self.network.setup.subnet.ip(host) }
     }
 
-    pub(crate) fn seed(&self) -> u64 {
-        self.network.setup.seed
-    }
-
     pub(crate) fn client(&self) -> Endpoint {
         self.endpoint(CLIENT)
-    }
-
-    pub(crate) fn reserve(&self) -> Result<Endpoint, Error> {
-        let host = self.network.reserve().ok_or_else(|| {
-            Error::new(
-                ErrorKind::BadOption,
-                "reserving an address",
-                format!("a network has at most {} addresses", NODES.len()),
-            )
-            .hint("let several peers share one address: pass the same endpoint to their option `network`")
-        })?;
-        self.state.lock().hosts.insert(host);
-        Ok(self.endpoint(host))
-    }
-
-    /// Sets the label under which reports show an endpoint. If several nodes share the endpoint, the first label is
-    /// kept.
-    pub(super) fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
-        if endpoint.network == self.client().network {
-            self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
-        }
     }
 
     /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
@@ -157,9 +131,45 @@ impl Session {
         };
         self.change("forward", forward).await
     }
+}
 
-    /// Builds the network's part of the test report. Blocks until the switch answers.
-    pub(super) fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
+impl Session for NetworkSession {
+    fn inner(&self) -> Arc<dyn Session> {
+        Self::new(Arc::clone(&self.network), None)
+    }
+
+    fn redirect_thread(&self) -> Result<(), Error> {
+        if setting::text(FILTER).is_some_and(|value| setting::is_off(&value)) {
+            return Ok(());
+        }
+        peer_switch::redirect_thread()
+            .map_err(|it| Error::new(ErrorKind::NotAvailable, "joining a network", it.to_string()))
+    }
+
+    fn reserve(&self) -> Result<Endpoint, Error> {
+        let host = self.network.reserve().ok_or_else(|| {
+            Error::new(
+                ErrorKind::BadOption,
+                "reserving an address",
+                format!("a network has at most {} addresses", NODES.len()),
+            )
+            .hint("let several peers share one address: pass the same endpoint to their option `network`")
+        })?;
+        self.state.lock().hosts.insert(host);
+        Ok(self.endpoint(host))
+    }
+
+    fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
+        if endpoint.network == self.client().network {
+            self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
+        }
+    }
+
+    fn seed(&self) -> u64 {
+        self.network.setup.seed
+    }
+
+    fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
         let state = self.state.lock();
         let traffic: Traffic = self.network.ask(&Request::Traffic)?;
         let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
@@ -174,17 +184,16 @@ impl Session {
         Ok(report)
     }
 
-    /// Heals all faults, and refuses new ones.
-    pub(super) async fn close(self: &Arc<Self>) {
+    fn close(self: Arc<Self>) -> Answer<'static, ()> {
         let close = |network: &Network, state: &mut SessionState| {
             state.is_closed = true;
             state.heal(network, None)
         };
         // Ignore the error, because a lost switch is reported separately.
-        let _ = self.change("heal", close).await;
+        Box::pin(async move { drop(self.change("heal", close).await) })
     }
 
-    pub(super) fn end(&self) {
+    fn end(&self) {
         let mut state = self.state.lock();
         state.forwards.drain(..).for_each(|task| io_thread::abort(&task));
         self.network.give_back(&std::mem::take(&mut state.hosts));

@@ -12,14 +12,14 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use super::session::Session;
+use super::session::NetworkSession;
 use crate::api::options::StartOptions;
 use crate::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
 use crate::process::launch;
 
 /// Starts a network, and returns the session that owns it. If its switch exits unexpectedly, `on_lost` is called with
 /// the reason.
-pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Session>, Error> {
+pub(crate) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<NetworkSession>, Error> {
     let failed = |kind, what: String| Error::new(kind, "creating a network", what);
     let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
     redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
@@ -36,7 +36,7 @@ pub(super) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Resu
         return Err(failed(if is_refused { ErrorKind::NotAvailable } else { ErrorKind::Io }, problem));
     }
     io_thread::spawn(watch(Arc::clone(&process), console, on_lost));
-    Ok(Session::new(network, Some(process)))
+    Ok(NetworkSession::new(network, Some(process)))
 }
 
 fn seed() -> Result<u64, String> {

@@ -9,7 +9,7 @@ pub fn count(number: u64, noun: &str) -> String {
 }
 
 /// Lists ascending page numbers, as in `pages 0, 4-7`.
-pub(super) fn pages(numbers: &[u64]) -> String {
+pub fn pages(numbers: &[u64]) -> String {
     let mut runs = numbers.chunk_by(|page, next| page + 1 == *next);
     let listed = runs.by_ref().take(RANGES).map(|run| match run {
         [first, .., last] => format!("{first}-{last}"),

@@ -1,27 +1,20 @@
 //! The network of a scope, if it has one.
 
-mod joining;
-pub(crate) mod session;
-mod start;
-
 use std::sync::Arc;
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::setting;
+use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-pub(crate) use self::joining::{connect_from, enter};
-use self::session::Session;
-use self::start::start;
-use crate::api::options::{Endpoint, StartOptions};
-use crate::net::report::NetworkReport;
+use super::session::{NetworkReport, OnLost, Session};
+use super::table::start_network;
+use crate::api::options::{Connection, Endpoint, Exec, Launcher, StartOptions};
 
-/// The environment variable that can turn the seccomp filter off.
-const FILTER: &str = "PEER_NET_FILTER";
+const OUTSIDE: &str = "add the option `network: None` to start this peer outside the network";
 
 /// A scope's network session, if any. Holds an error if the scope requires a network that could not be started.
 #[derive(Default)]
-pub(crate) struct ScopeNetwork(Mutex<Option<Result<Arc<Session>, Error>>>);
+pub(crate) struct ScopeNetwork(Mutex<Option<Result<Arc<dyn Session>, Error>>>);
 
 impl ScopeNetwork {
     /// Creates the state for a nested scope, which shares the network of the `outer` scope.
@@ -32,33 +25,33 @@ impl ScopeNetwork {
 
     /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
     /// returns that error.
-    pub(crate) async fn require(&self, on_lost: impl FnOnce(String) + Send + 'static) {
-        let started = start(on_lost).await;
+    pub(crate) async fn require(&self, on_lost: OnLost) {
+        let started = start_network(on_lost).await;
         *self.0.lock() = Some(started);
     }
 
     /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
-    pub(crate) async fn create(&self, on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<Session>, Error> {
-        let session = start(on_lost).await?;
+    pub(crate) async fn create(&self, on_lost: OnLost) -> Result<(), Error> {
+        let session = start_network(on_lost).await?;
         let mut own = self.0.lock();
         let ready = match *own {
-            None => install_filter(),
+            None => session.redirect_thread(),
             Some(_) => Err(Error::new(ErrorKind::BadOption, "creating a network", "this scope has one already")
                 .hint("use `Net::current()`")),
         };
         ready.inspect_err(|_| session.end())?;
-        *own = Some(Ok(Arc::clone(&session)));
-        Ok(session)
+        *own = Some(Ok(session));
+        Ok(())
     }
 
-    pub(crate) fn session(&self) -> Result<Option<Arc<Session>>, Error> {
+    pub(crate) fn session(&self) -> Result<Option<Arc<dyn Session>>, Error> {
         self.0.lock().clone().transpose()
     }
 
     /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts. Does
     /// nothing if the scope has no network.
     pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
-        self.session()?.map_or(Ok(()), |_| install_filter())
+        self.session()?.map_or(Ok(()), |session| session.redirect_thread())
     }
 
     pub(crate) fn reserve(&self) -> Result<Option<Endpoint>, Error> {
@@ -69,9 +62,9 @@ impl ScopeNetwork {
     pub(crate) fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
         match (options.network, self.session()?) {
             (Some(None), _) | (None, None) => {}
-            (Some(Some(_)), _) => joining::verify(options)?,
+            (Some(Some(_)), _) => verify(options)?,
             (None, Some(session)) => {
-                joining::verify(options)?;
+                verify(options)?;
                 options.network = Some(Some(session.reserve()?));
             }
         }
@@ -106,10 +99,25 @@ impl ScopeNetwork {
     }
 }
 
-fn install_filter() -> Result<(), Error> {
-    if setting::text(FILTER).is_some_and(|value| setting::is_off(&value)) {
-        return Ok(());
+/// Refuses the options that a peer in a network cannot have.
+fn verify(options: &StartOptions) -> Result<(), Error> {
+    let elsewhere = "a peer in a `network` must run on this machine";
+    if let Some(host) = options.on.as_ref().filter(|host| host.launcher != Launcher::Here) {
+        return Err(Error::option("on", host, elsewhere).hint(OUTSIDE));
     }
-    peer_switch::redirect_thread()
-        .map_err(|it| Error::new(ErrorKind::NotAvailable, "joining a network", it.to_string()))
+    for (option, command) in [("exec", &options.exec), ("program", &options.program)] {
+        if let Some(launcher) = command.as_ref().and_then(Exec::launcher) {
+            return Err(Error::option(option, launcher, elsewhere).hint(OUTSIDE));
+        }
+    }
+    if options.connection != Connection::StandardIo {
+        let problem = "a peer in a `network` must be controlled over standard I/O, which network faults do not affect";
+        return Err(
+            Error::option("connection", format!("{:?}", options.connection), problem).hint("remove this option")
+        );
+    }
+    if options.env.iter().any(|(name, _)| name == ip::VARIABLE) {
+        return Err(Error::option("env", ip::VARIABLE, "the `network` sets the address").hint("remove this variable"));
+    }
+    Ok(())
 }

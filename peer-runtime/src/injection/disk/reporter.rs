@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::display;
-use peer_disk::{Event, SyncFault};
+use peer_disk::Event;
+use peer_report::facts::disk::sync_fault::SyncFault;
 
 use crate::api::owner::{Owner, PeerEvent};
 use crate::diag::caveat::{Caveat, Doubt};

@@ -1,0 +1,53 @@
+//! The simulated disk of a peer, as its control process and its handle use it.
+
+use std::any::Any;
+use std::io;
+use std::path::PathBuf;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use peer_node::diag::error::Error;
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_report::facts::disk::sync_fault::SyncFault;
+
+use crate::process::client::{SpawnRequest, Spawned};
+
+pub type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// Connects a disk to the process that was just spawned on it.
+pub type Attach = Box<dyn FnOnce(&Spawned) -> Result<(), Error> + Send>;
+
+/// A change to a disk. The methods of `Disk` describe them.
+pub enum Change {
+    Inject(SyncFault),
+    Tear(u64),
+    Fill,
+    Heal,
+    /// Like `Heal`, but later power losses stay torn.
+    HealIo,
+    Sync,
+}
+
+pub trait Device: Any + Send + Sync {
+    /// Modifies `request` so that the disk intercepts the system calls of the process.
+    fn before_spawn<'a>(&'a self, request: &'a mut SpawnRequest) -> Answer<'a, Result<Attach, Error>>;
+
+    fn before_stop(&self, is_final: bool);
+
+    fn after_end(&self) -> Answer<'_, ()>;
+
+    /// A flag that is set while the disk holds back or delays syncs.
+    fn stall_flag(&self) -> Arc<AtomicBool>;
+
+    fn change(&self, change: Change) -> Answer<'_, io::Result<()>>;
+
+    /// Waits until a sync is held back, and returns its path. Also completes that sync if `completes` is set.
+    fn held(&self, completes: bool) -> Answer<'_, Option<PathBuf>>;
+
+    /// From now on, no sync completes.
+    fn cut_power(&self);
+
+    /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the disk's own seed.
+    fn lose_power(&self, tear: Option<u64>) -> Answer<'_, io::Result<PowerLoss>>;
+}

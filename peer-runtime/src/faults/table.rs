@@ -1,0 +1,92 @@
+//! The link-time table in which `peer-faults` registers, and what happens in builds without that crate.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use peer_base::diag::node_id::NodeId;
+use peer_keeper::os::Interception;
+use peer_node::diag::error::{Error, ErrorKind};
+use tokio::net::TcpStream;
+
+use super::device::{Answer, Device};
+use super::session::{OnLost, Session};
+use crate::api::options::{Endpoint, StartOptions};
+use crate::api::owner::Owner;
+use crate::process::client::SpawnRequest;
+
+/// Has one entry if the executable links `peer-faults`.
+#[linkme::distributed_slice]
+pub static PEER_FAULTS: [&'static dyn Faults];
+
+pub trait Faults: Sync {
+    /// Runs before `main`. Does not return if this process is the switch of a network.
+    fn before_main(&self, args: &[OsString]);
+
+    fn before_main_of_origin(&self);
+
+    /// Runs in the keeper, before it spawns a process on a disk.
+    fn prepare_interception(&self, request: &[u8]) -> io::Result<Interception>;
+
+    fn create_disk(
+        &self,
+        peer: &NodeId,
+        options: &StartOptions,
+        owner: Arc<dyn Owner>,
+    ) -> Result<Arc<dyn Device>, Error>;
+
+    fn start_network(&self, on_lost: OnLost) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
+
+    /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
+    fn enter<'a>(
+        &self,
+        endpoint: Endpoint,
+        name: Option<String>,
+        request: &'a mut SpawnRequest,
+    ) -> Answer<'a, Result<(), Error>>;
+
+    fn connect(&self, from: Endpoint, to: SocketAddr) -> Answer<'static, io::Result<TcpStream>>;
+}
+
+pub(crate) fn linked() -> Option<&'static dyn Faults> {
+    PEER_FAULTS.first().copied()
+}
+
+pub(crate) fn prepare_interception(request: &[u8]) -> io::Result<Interception> {
+    linked().ok_or(io::ErrorKind::Unsupported)?.prepare_interception(request)
+}
+
+pub(crate) fn create_disk(
+    peer: &NodeId,
+    options: &StartOptions,
+    owner: Arc<dyn Owner>,
+) -> Result<Arc<dyn Device>, Error> {
+    let missing =
+        || Error::option("disk", true, "it needs the feature `faults` of `peer`, and Linux with the GNU C library");
+    linked().ok_or_else(missing)?.create_disk(peer, options, owner)
+}
+
+pub(super) async fn start_network(on_lost: OnLost) -> Result<Arc<dyn Session>, Error> {
+    let missing = || {
+        Error::new(ErrorKind::NotAvailable, "creating a network", "`network` needs a feature")
+            .hint("add `features = [\"faults\"]` to the dependency `peer`")
+    };
+    linked().ok_or_else(missing)?.start_network(on_lost).await
+}
+
+/// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
+pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) -> Result<(), Error> {
+    match options.endpoint().zip(linked()) {
+        Some((endpoint, faults)) => faults.enter(endpoint, options.name.clone(), request).await,
+        None => Ok(()),
+    }
+}
+
+/// Connects to `to` from the given endpoint, or from this machine if there is none. Call it on the I/O thread.
+pub(crate) async fn connect_from(endpoint: Option<Endpoint>, to: SocketAddr) -> io::Result<TcpStream> {
+    match endpoint.zip(linked()) {
+        Some((endpoint, faults)) => faults.connect(endpoint, to).await,
+        None => TcpStream::connect(to).await,
+    }
+}

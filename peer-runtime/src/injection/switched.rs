@@ -1,0 +1,5 @@
+//! Ties the test networks of `peer-switch` to scopes and peers.
+
+pub(crate) mod joining;
+pub(crate) mod session;
+pub(crate) mod start;
