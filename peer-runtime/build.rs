@@ -8,12 +8,10 @@ const PORTABLE: &str = "PEER_BUILD_PORTABLE";
 fn main() {
     println!("cargo::rerun-if-env-changed={PORTABLE}");
     let is_linux = is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu") && !is(PORTABLE, "1");
-    let can_unwind = is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64");
     println!("cargo::rustc-env=PEER_PLATFORM={}", env::var("TARGET").unwrap_or_default());
     define("linux_backend", is_linux);
-    // Elsewhere these features compile to their stand-ins, so that one Cargo.toml serves a whole team.
+    // Elsewhere this feature compiles to its stand-in, so that one Cargo.toml serves a whole team.
     define("hosts", is_linux && is("CARGO_FEATURE_HOSTS", "1"));
-    define("stacks", is_linux && can_unwind && is("CARGO_FEATURE_STACKS", "1"));
 }
 
 fn is(variable: &str, value: &str) -> bool {

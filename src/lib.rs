@@ -101,6 +101,10 @@ mod inert;
 #[cfg(not(unix))]
 pub use inert::*;
 
+#[cfg(all(unix, feature = "faults"))]
+pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
+#[cfg(all(unix, feature = "test"))]
+pub use peer_harness::{Member, Rank, TestStatus, comment, skip};
 #[cfg(all(unix, feature = "erlang"))]
 pub use peer_runtime::erlang;
 #[cfg(unix)]
@@ -114,13 +118,9 @@ pub use peer_runtime::{
     scope, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{Disk, FileLoss, PowerLoss};
-#[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{Endpoint, Endpoints, Link, Net, NetFault};
+pub use peer_runtime::{Disk, Endpoint, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_runtime::{Member, Rank, TestStatus, TestWriter, comment, skip, test_writer};
-#[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{exploration, history, nemesis};
+pub use peer_runtime::{TestWriter, test_writer};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]
@@ -138,7 +138,11 @@ pub use peer_macros::{
 /// The items that generated code uses. Not public API: they change without notice.
 #[doc(hidden)]
 #[cfg(unix)]
-pub use peer_runtime::private as __private;
+pub mod __private {
+    #[cfg(feature = "test")]
+    pub use peer_harness::private::*;
+    pub use peer_runtime::private::*;
+}
 
 /// The items that most tests need: `use peer::prelude::*;`.
 ///

@@ -2,5 +2,5 @@
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    peer_runtime::fuzz::schedules(input);
+    peer_faults::fuzz::schedules(input);
 });

@@ -22,4 +22,4 @@ fn spawn() {
     std::mem::forget(runtime);
 }
 
-libfuzzer_sys::fuzz_target!(init: spawn(), |input: &[u8]| peer_runtime::fuzz::tasks(input));
+libfuzzer_sys::fuzz_target!(init: spawn(), |input: &[u8]| peer_inspect::garbage::tasks(input));

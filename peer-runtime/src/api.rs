@@ -2,13 +2,13 @@
 
 pub(crate) mod answer;
 pub(crate) mod ending;
-pub(crate) mod incident;
-pub(crate) mod incidents;
-pub(crate) mod look;
-pub(crate) mod observation;
-pub(crate) mod options;
-pub(crate) mod owner;
+pub mod incident;
+pub mod incidents;
+pub mod look;
+pub mod observation;
+pub mod options;
+pub mod owner;
 pub(crate) mod peer_ip;
-pub(crate) mod unexpected_exit;
-pub(crate) mod verdict;
-pub(crate) mod warning;
+pub mod unexpected_exit;
+pub mod verdict;
+pub mod warning;

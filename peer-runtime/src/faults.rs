@@ -2,7 +2,7 @@
 //!
 //! That crate registers itself in a link-time table. So this crate is the same with and without the feature `faults`.
 
-pub(crate) mod device;
+pub mod device;
 pub(crate) mod network;
-pub(crate) mod session;
-pub(crate) mod table;
+pub mod session;
+pub mod table;

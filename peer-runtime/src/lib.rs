@@ -1,45 +1,31 @@
-//! Implementation detail of the `peer` crate: the origin, the keeper, scopes, faults and the test harness.
+//! Implementation detail of the `peer` crate: the origin, its peers and their scopes.
 //!
-//! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
+//! Use this crate only through the `peer` crate, because this crate's interface changes without notice. Its modules
+//! are public for `peer-harness` and `peer-faults`.
 //!
 //! Each module below imports only the modules that are declared before it.
 
-mod util;
+pub mod util;
 
-mod os;
+pub mod os;
 
-mod diag;
+pub mod diag;
 
-#[cfg(feature = "faults")]
-pub mod history;
-
-mod api;
+pub mod api;
 
 mod protocol;
 
-mod resources;
+pub mod resources;
 
-mod process;
+pub mod process;
 
-mod faults;
+pub mod faults;
 
-mod origin;
+pub mod origin;
 
-mod scope;
+pub mod scope;
 
-#[cfg(feature = "faults")]
-pub mod nemesis;
-
-#[cfg(feature = "faults")]
-pub mod exploration;
-
-#[cfg(feature = "test")]
-mod harness;
-
-#[cfg(feature = "faults")]
-mod injection;
-
-mod hook;
+pub mod hook;
 
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
@@ -82,15 +68,13 @@ pub mod erlang {
     pub use crate::origin::erlang::Eval;
 }
 pub use api::look::Look;
+pub use api::options::Endpoint;
 pub use api::options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
     Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
 pub use api::warning::Warning;
 pub use diag::state::PeerState;
-#[cfg(feature = "test")]
-pub use harness::{Member, Rank, TestStatus, comment, skip};
-#[cfg(feature = "faults")]
 pub use origin::disk::Disk;
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use peer_base::util::name::random_name;
@@ -98,15 +82,7 @@ pub use peer_node::{
     Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
     block_on, mailbox,
 };
-#[cfg(feature = "faults")]
 pub use peer_report::facts::disk::loss::FileLoss;
-#[cfg(feature = "faults")]
 pub use peer_report::facts::disk::loss::PowerLoss;
 pub use scope::{Entered, Nodes, Scope, allow, eventually, free_port, priv_dir, scope, start, start_link};
-#[cfg(feature = "test")]
 pub use scope::{TestWriter, test_writer};
-#[cfg(feature = "faults")]
-pub use {
-    api::options::Endpoint,
-    scope::network::{Endpoints, Link, Net, NetFault},
-};

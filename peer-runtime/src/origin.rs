@@ -10,7 +10,7 @@ mod barrier;
 mod boot;
 mod boot_result;
 mod call;
-pub(crate) mod call_name;
+pub mod call_name;
 mod changed_options;
 mod condition;
 mod connection;
@@ -59,20 +59,23 @@ mod stopped_files;
 mod stopping;
 mod timeline;
 
-pub use self::peer::Peer;
+pub use backtraces::attach;
 pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
-pub(crate) use describe::Snapshot;
-pub(crate) use footprint::Footprint;
-pub(crate) use handle::{Adopter, Handle};
+pub(crate) use condition::come_to_rest;
+pub use condition::look_for_end;
+pub use describe::Snapshot;
+pub use footprint::Footprint;
+pub use handle::Adopter;
+pub use handle::{AfterRestart, Handle};
 pub(crate) use incarnation::Incarnation;
+pub(crate) use leaks::remove_host;
 pub use lifecycle::Stop;
 pub use line::Line;
 pub use line_wait::{LinePattern, LineWait};
-pub(crate) use restart::{restart_process, run_each};
+pub use restart::{restart_process, run_each};
 pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
-pub(crate) use {
-    backtraces::attach, condition::come_to_rest, condition::look_for_end, handle::AfterRestart, leaks::remove_host,
-};
+
+pub use self::peer::Peer;

@@ -4,21 +4,21 @@
 //! It extends the modules `os` of `peer-base` and `peer-keeper`, and has the same two back ends, `linux` and `portable`.
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
-pub(crate) use peer_base::os::*;
-pub(crate) use peer_keeper::os::*;
+pub use peer_base::os::*;
+pub use peer_keeper::os::*;
 
-pub(crate) mod functions;
+pub mod functions;
 
 mod unix;
-pub(crate) use unix::*;
+pub use unix::*;
 
 #[cfg(linux_backend)]
 mod linux;
 #[cfg(linux_backend)]
-pub(crate) use linux::*;
+pub use linux::*;
 #[cfg(not(linux_backend))]
 mod portable;
 #[cfg(not(linux_backend))]
-pub(crate) use portable::*;
+pub use portable::*;
 
 pub(crate) mod thread;

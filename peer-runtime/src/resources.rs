@@ -3,13 +3,13 @@
 mod ports;
 mod priv_dir;
 mod priv_dir_name;
-pub(crate) mod slots;
+pub mod slots;
 
 use ports::Ports;
 use priv_dir::PrivDir;
-pub(crate) use priv_dir::remove;
-pub(crate) use priv_dir_name::remove_short_links;
-pub(crate) use priv_dir_name::{base, shortened};
+pub use priv_dir::remove;
+pub use priv_dir_name::base;
+pub(crate) use priv_dir_name::{remove_short_links, shortened};
 
 /// The directory and the ports of one scope. Each is allocated on first use.
 #[derive(Debug)]

@@ -8,41 +8,32 @@ mod current;
 mod events;
 mod eventually;
 mod handle;
-#[cfg(feature = "faults")]
-mod healing;
 pub(crate) mod lane;
 mod nested;
-#[cfg(feature = "faults")]
-pub(crate) mod network;
 mod nodes;
 mod panics;
 mod peers;
 mod program;
-pub(crate) mod progress;
+pub mod progress;
 mod route;
 mod settle;
 mod stale;
 mod survivors;
 mod test_output;
 
-pub use current::{Entered, allow, free_port, priv_dir, scope, start, start_link};
-pub(crate) use current::{barrier_gate, has_peer_tests, mailboxes, note};
-pub use eventually::eventually;
-pub use handle::Scope;
-#[cfg(feature = "faults")]
-pub(crate) use healing::heal_all;
-pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
-pub(crate) use route::send_to_peer;
-pub(crate) use settle::take_panic;
-pub use test_output::{TestWriter, test_writer};
-pub(crate) use {
-    conclusion::{Conclusion, Occasion},
-    console::Show,
-    current::{find_plain_tests, has_entered, mark_thread_of_test, root},
-    handle::Attachment,
-    program::{end_by_harness, let_harness_end},
-    settle::{settle, settle_fully, settle_test, unknown_crash},
-    stale::stale_handles,
-    survivors::{UnlinkedExit, has_survivors, remaining_scopes},
+pub use conclusion::{Conclusion, Occasion};
+pub use console::Show;
+pub use current::{
+    Entered, allow, checked, free_port, has_entered, mark_thread_of_test, priv_dir, root, scope, start, start_link,
 };
-pub(crate) use {handle::Replayable, nested::Nested};
+pub(crate) use current::{barrier_gate, find_plain_tests, has_peer_tests, mailboxes, note};
+pub use eventually::eventually;
+pub use handle::{Attachment, Replayable, Scope};
+pub use nested::Nested;
+pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
+pub use program::{end_by_harness, let_harness_end};
+pub(crate) use route::send_to_peer;
+pub use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
+pub use stale::stale_handles;
+pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
+pub use test_output::{TestWriter, test_writer};

@@ -22,3 +22,6 @@ pub use portable::*;
 
 pub mod byte_vec;
 pub mod downcast;
+
+/// Whether this build uses the back end for Linux with the GNU C library.
+pub const IS_LINUX_BACKEND: bool = cfg!(linux_backend);

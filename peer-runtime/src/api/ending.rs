@@ -15,9 +15,9 @@ const GRACEFUL: [Reason; 3] = [Reason::Exited(0), Reason::Killed(15), Reason::Ex
 
 /// How a process exited, and which requests (signal, kill or stop) it had received before it exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ending {
+pub struct Ending {
     /// The exit status, or the failure that made the origin give up on the process.
-    pub(crate) exit: Reason,
+    pub exit: Reason,
     pub(crate) requests: Requests,
     /// Whether the process had announced this end before any request to end it, for example with an uncaught exception.
     pub(crate) is_announced: bool,

@@ -17,7 +17,7 @@ use crate::diag::caveat::Caveat;
 use crate::diag::foreign::crashes::{Kind, Report};
 
 #[derive(Clone, Debug)]
-pub(crate) enum Incident {
+pub enum Incident {
     Exit(Arc<UnexpectedExit>),
     Printed(Arc<PrintedCrash>),
     /// The keeper saw that the descendant `name` of a peer died of a crash signal.
@@ -33,18 +33,18 @@ pub(crate) enum Incident {
 
 /// The report of a panic, an exception or a crash in the output of a peer.
 #[derive(Debug)]
-pub(crate) struct PrintedCrash {
-    pub(crate) node: Arc<str>,
+pub struct PrintedCrash {
+    pub node: Arc<str>,
     /// When the first line arrived.
-    pub(crate) at: Instant,
+    pub at: Instant,
     /// The peer's own option `crashes`.
     crashes: Option<Crashes>,
     /// Later lines complete it, or show that it is no crash after all.
     pub(crate) report: Mutex<Option<Report>>,
     /// Whether the test received this panic as the error of a call.
-    pub(crate) is_received: AtomicBool,
+    pub is_received: AtomicBool,
     /// Whether the process died of it.
-    pub(crate) is_fatal: AtomicBool,
+    pub is_fatal: AtomicBool,
 }
 
 impl PrintedCrash {
@@ -53,7 +53,7 @@ impl PrintedCrash {
         Self { node, at: Instant::now(), crashes, report: Mutex::new(Some(report)), is_received, is_fatal }
     }
 
-    pub(crate) fn report(&self) -> Option<Report> {
+    pub fn report(&self) -> Option<Report> {
         self.report.lock().clone()
     }
 
@@ -93,7 +93,7 @@ impl Incident {
     }
 
     /// The name of the peer, unless the incident is about a check of the test.
-    pub(crate) fn node(&self) -> Option<&str> {
+    pub fn node(&self) -> Option<&str> {
         match self {
             Self::Exit(exit) => Some(&exit.node),
             Self::Printed(printed) => Some(&printed.node),
@@ -105,9 +105,9 @@ impl Incident {
 
 /// An incident that is not silent.
 #[derive(Clone, Debug)]
-pub(crate) struct Judged {
-    pub(crate) incident: Incident,
-    pub(crate) verdict: Verdict,
+pub struct Judged {
+    pub incident: Incident,
+    pub verdict: Verdict,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
     /// The strict test during which it happened, if the peer belongs to a group of that test.
@@ -115,7 +115,7 @@ pub(crate) struct Judged {
 }
 
 impl Judged {
-    pub(crate) fn fails(&self) -> bool {
+    pub fn fails(&self) -> bool {
         matches!(self.verdict, Verdict::Fails(_))
     }
 
@@ -128,7 +128,7 @@ impl Judged {
     }
 
     /// The kind of warning, or `None` for a failure that no test can allow.
-    pub(crate) fn kind(&self) -> Option<Warning> {
+    pub fn kind(&self) -> Option<Warning> {
         self.concern().map(Concern::kind)
     }
 }

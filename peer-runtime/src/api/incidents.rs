@@ -23,7 +23,7 @@ mod tests;
 /// number of them.
 const KEPT: usize = 128;
 
-pub(crate) struct Incidents {
+pub struct Incidents {
     list: Mutex<List>,
     changed: watch::Sender<()>,
 }
@@ -58,11 +58,11 @@ impl Incidents {
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
-    pub(crate) fn policy(&self) -> Policy {
+    pub fn policy(&self) -> Policy {
         self.list.lock().policy
     }
 
-    pub(crate) fn add_policy(&self, policy: Policy) {
+    pub fn add_policy(&self, policy: Policy) {
         let mut list = self.list.lock();
         list.policy = list.policy.and(policy);
     }
@@ -84,7 +84,7 @@ impl Incidents {
     }
 
     /// Adds a warning of one check of an exploration, whose own scope has ended.
-    pub(crate) fn add_of_check(&self, warning: Judged) {
+    pub fn add_of_check(&self, warning: Judged) {
         let concern = warning.concern();
         self.insert(warning.incident, concern);
     }
@@ -111,7 +111,7 @@ impl Incidents {
         self.changed.send_replace(());
     }
 
-    pub(crate) fn raise(&self, doubt: Doubt) -> Caveat {
+    pub fn raise(&self, doubt: Doubt) -> Caveat {
         let caveat = Caveat::new(doubt);
         self.add(Incident::Caveat(caveat.clone()));
         caveat
@@ -130,11 +130,11 @@ impl Incidents {
     }
 
     /// Whether the test has received a panic at `location` that the node has not printed.
-    pub(crate) fn has_received(&self, node: &str, location: &str) -> bool {
+    pub fn has_received(&self, node: &str, location: &str) -> bool {
         self.list.lock().early_receipts.iter().any(|(of, at)| of == node && at == location)
     }
 
-    pub(crate) fn has_stopped_before(&self, time: Instant) -> bool {
+    pub fn has_stopped_before(&self, time: Instant) -> bool {
         self.list.lock().end.stops.iter().any(|(since, _)| *since < time)
     }
 
@@ -165,7 +165,7 @@ impl Incidents {
     }
 
     /// Returns the incidents since `since` that are not silent, oldest first. `policy` applies beside the scope's own.
-    pub(crate) fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
+    pub fn judged(&self, since: Instant, context: Context, policy: Policy) -> Vec<Judged> {
         let list = self.list.lock();
         let during = &list.entries[list.entries.partition_point(|entry| entry.added < since)..];
         during.iter().filter_map(|entry| list.judged(entry, context, policy)).collect()
@@ -192,12 +192,12 @@ impl Incidents {
     }
 
     /// Whether the scope would fail if it ended now.
-    pub(crate) fn has_failure(&self) -> bool {
+    pub fn has_failure(&self) -> bool {
         self.unsettled().iter().any(Judged::fails)
     }
 
     /// Returns the exits of linked peers that a failed test should consider, in the order in which they were reported.
-    pub(crate) fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
+    pub fn exits(&self) -> Vec<Arc<UnexpectedExit>> {
         let is_linked = |exit: &UnexpectedExit| !matches!(exit.peer.bond, Bond::Starting | Bond::Unlinked);
         let exit = |entry: &Entry| match &entry.incident {
             Incident::Exit(exit) if is_linked(exit) && !exit.is_result() && entry.in_check.is_none() => {
@@ -208,12 +208,12 @@ impl Incidents {
         self.list.lock().entries.iter().filter_map(exit).collect()
     }
 
-    pub(crate) fn printed(&self) -> Vec<Arc<PrintedCrash>> {
+    pub fn printed(&self) -> Vec<Arc<PrintedCrash>> {
         self.list.lock().printed().cloned().collect()
     }
 
     /// Returns a receiver that is notified of each new or changed incident.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
+    pub fn subscribe(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
     }
 }

@@ -12,14 +12,14 @@ use peer_base::util::mutex::Mutex;
 
 mod polling;
 
-pub(crate) use polling::Consuming;
+pub use polling::Consuming;
 
 /// Information about a process that the test's own code has received.
 ///
 /// The results of these operations tell the test nothing: stopping, killing, signalling, pausing or restarting a peer,
 /// and writing to its input.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Observation {
+pub enum Observation {
     /// `gone()` returned why the peer is down.
     Reason,
     /// `state()` returned why the peer is down.
@@ -37,10 +37,10 @@ pub(crate) enum Observation {
 
 /// The test's observations about one peer process, each with the time of its first occurrence.
 #[derive(Debug, Default)]
-pub(crate) struct Observations(Mutex<Vec<(Observation, Instant)>>);
+pub struct Observations(Mutex<Vec<(Observation, Instant)>>);
 
 impl Observations {
-    pub(crate) fn add(&self, observation: Observation) {
+    pub fn add(&self, observation: Observation) {
         let mut all = self.0.lock();
         if !all.iter().any(|(known, _)| *known == observation) {
             all.push((observation, Instant::now()));
@@ -55,7 +55,7 @@ impl Observations {
 
 /// The kind of code that is polling the current future.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Poller {
+pub enum Poller {
     /// The body of a test or of an init hook.
     Body,
     /// This library's code that records a history or runs the nemesis.
@@ -71,7 +71,7 @@ thread_local! {
 /// Counts the operations in progress that consume errors instead of passing them to the test. These are the history
 /// operations and the cleanups of one scope.
 #[derive(Debug, Default)]
-pub(crate) struct Consumers {
+pub struct Consumers {
     all: AtomicUsize,
     /// The number of operations in progress that the test body began directly, with `Client::invoke`.
     of_body: AtomicUsize,

@@ -28,7 +28,7 @@ pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};
 pub use kinds::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
 pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
-pub(crate) use ports::NamedPorts;
+pub use ports::NamedPorts;
 pub use ready::Ready;
 #[cfg(any(test, fuzzing))]
 pub(crate) use ready::Url;
@@ -59,51 +59,85 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
-    pub(crate) name: Option<String>,
-    pub(crate) longnames: Option<bool>,
-    pub(crate) host: Option<String>,
-    pub(crate) peer_down: Option<PeerDown>,
-    pub(crate) crashes: Option<Crashes>,
-    pub(crate) ports: NamedPorts,
-    pub(crate) on: Option<Host>,
+    #[doc(hidden)]
+    pub name: Option<String>,
+    #[doc(hidden)]
+    pub longnames: Option<bool>,
+    #[doc(hidden)]
+    pub host: Option<String>,
+    #[doc(hidden)]
+    pub peer_down: Option<PeerDown>,
+    #[doc(hidden)]
+    pub crashes: Option<Crashes>,
+    #[doc(hidden)]
+    pub ports: NamedPorts,
+    #[doc(hidden)]
+    pub on: Option<Host>,
     /// The peer's endpoint in a test network. `None` means that the option is not set. `Some(None)` keeps the peer
     /// outside the network of its scope.
-    pub(crate) network: Option<Option<Endpoint>>,
-    pub(crate) exec: Option<Exec>,
-    pub(crate) release: Option<String>,
-    pub(crate) program: Option<Exec>,
-    pub(crate) erlang: Option<Erlang>,
-    pub(crate) ready: Option<Ready>,
-    pub(crate) connection: Connection,
-    pub(crate) args: Vec<OsString>,
-    pub(crate) env: Vec<(OsString, EnvValue)>,
+    #[doc(hidden)]
+    pub network: Option<Option<Endpoint>>,
+    #[doc(hidden)]
+    pub exec: Option<Exec>,
+    #[doc(hidden)]
+    pub release: Option<String>,
+    #[doc(hidden)]
+    pub program: Option<Exec>,
+    #[doc(hidden)]
+    pub erlang: Option<Erlang>,
+    #[doc(hidden)]
+    pub ready: Option<Ready>,
+    #[doc(hidden)]
+    pub connection: Connection,
+    #[doc(hidden)]
+    pub args: Vec<OsString>,
+    #[doc(hidden)]
+    pub env: Vec<(OsString, EnvValue)>,
     /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
-    pub(crate) clears_env: bool,
+    #[doc(hidden)]
+    pub clears_env: bool,
     /// A setting that peers do not support, found in the `Command` from which these options were converted. Such a
     /// setting makes the start fail.
-    pub(crate) unsupported: Option<command::Unsupported>,
-    pub(crate) current_dir: Option<PathBuf>,
-    pub(crate) own_dir: bool,
-    pub(crate) disk: bool,
-    pub(crate) fillable: bool,
-    pub(crate) incremental_syncs: bool,
-    pub(crate) files: Vec<PathBuf>,
-    pub(crate) wait_boot: WaitBoot,
-    pub(crate) shutdown: Shutdown,
-    pub(crate) detached: Option<bool>,
-    pub(crate) post_process_args: Option<PostProcess>,
-    pub(crate) input: Input,
-    pub(crate) separate_stderr: bool,
-    pub(crate) frame_limit: Option<usize>,
+    #[doc(hidden)]
+    pub unsupported: Option<command::Unsupported>,
+    #[doc(hidden)]
+    pub current_dir: Option<PathBuf>,
+    #[doc(hidden)]
+    pub own_dir: bool,
+    #[doc(hidden)]
+    pub disk: bool,
+    #[doc(hidden)]
+    pub fillable: bool,
+    #[doc(hidden)]
+    pub incremental_syncs: bool,
+    #[doc(hidden)]
+    pub files: Vec<PathBuf>,
+    #[doc(hidden)]
+    pub wait_boot: WaitBoot,
+    #[doc(hidden)]
+    pub shutdown: Shutdown,
+    #[doc(hidden)]
+    pub detached: Option<bool>,
+    #[doc(hidden)]
+    pub post_process_args: Option<PostProcess>,
+    #[doc(hidden)]
+    pub input: Input,
+    #[doc(hidden)]
+    pub separate_stderr: bool,
+    #[doc(hidden)]
+    pub frame_limit: Option<usize>,
     /// The names of the boolean options that were explicitly set to `false`. A restart needs this list to tell `false`
     /// from an omitted option, which keeps its previous value.
-    pub(crate) turned_off: Vec<&'static str>,
+    #[doc(hidden)]
+    pub turned_off: Vec<&'static str>,
     /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
     /// restarts.
-    pub(crate) serial: u64,
+    #[doc(hidden)]
+    pub serial: u64,
     /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
     /// takes the label out of the options.
-    pub(crate) label: Option<Arc<str>>,
+    #[doc(hidden)]
+    pub label: Option<Arc<str>>,
 }
 
 impl StartOptions {
@@ -496,11 +530,13 @@ impl StartOptions {
         }
     }
 
-    pub(crate) fn is_erlang(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_erlang(&self) -> bool {
         self.erlang.is_some()
     }
 
-    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+    #[doc(hidden)]
+    pub fn endpoint(&self) -> Option<Endpoint> {
         self.network.flatten()
     }
 

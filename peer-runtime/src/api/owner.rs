@@ -15,11 +15,11 @@ use crate::diag::caveat::Caveat;
 use crate::diag::fault_band::FaultBand;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
-pub(crate) trait PeerEvents: Send + Sync {
+pub trait PeerEvents: Send + Sync {
     fn event(&self, name: &str, event: PeerEvent<'_>);
 }
 
-pub(crate) enum PeerEvent<'a> {
+pub enum PeerEvent<'a> {
     /// The peer is about to start, and has this label.
     Labelled(&'a Arc<str>),
     /// The peer printed these bytes.
@@ -44,7 +44,7 @@ pub(crate) enum PeerEvent<'a> {
     Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
 }
 
-pub(crate) trait Owner: PeerEvents + BarrierGate {
+pub trait Owner: PeerEvents + BarrierGate {
     fn incidents(&self) -> &Incidents;
 
     /// Whether the test's own code will see an error that is returned to the current caller.

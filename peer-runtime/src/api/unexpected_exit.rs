@@ -12,15 +12,15 @@ use crate::diag::explanation::{Explanation, explained};
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test requested.
 #[derive(Debug)]
-pub(crate) struct UnexpectedExit {
+pub struct UnexpectedExit {
     /// The name of the peer.
-    pub(crate) node: String,
-    pub(crate) ending: Ending,
+    pub node: String,
+    pub ending: Ending,
     pub(crate) explanation: Option<Explanation>,
     /// When the process began to exit.
-    pub(crate) at: Instant,
+    pub at: Instant,
     pub(crate) peer: Traits,
-    pub(crate) observations: Arc<Observations>,
+    pub observations: Arc<Observations>,
 }
 
 impl UnexpectedExit {
@@ -38,7 +38,7 @@ impl UnexpectedExit {
     }
 
     /// Whether this is a crash of which the test knows nothing.
-    pub(crate) fn is_unknown_crash(&self) -> bool {
+    pub fn is_unknown_crash(&self) -> bool {
         self.plain_verdict(Instant::now()) == Verdict::Fails(None)
     }
 
@@ -48,27 +48,27 @@ impl UnexpectedExit {
     }
 
     /// The source location of the fatal panic or crash.
-    pub(crate) fn location(&self) -> Option<&peer_base::diag::location::Location> {
+    pub fn location(&self) -> Option<&peer_base::diag::location::Location> {
         self.explanation.as_ref()?.location.as_ref()
     }
 
-    pub(crate) fn is_crash(&self) -> bool {
+    pub fn is_crash(&self) -> bool {
         self.ending.cause() != Cause::Finished
     }
 
-    pub(crate) fn was_stopping(&self) -> bool {
+    pub fn was_stopping(&self) -> bool {
         matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
-    pub(crate) fn what_happened(&self) -> String {
+    pub fn what_happened(&self) -> String {
         let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
         format!("{what}: {}", explained(&self.ending.exit, self.explanation.as_ref()))
     }
 
     /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
     /// not noticed.
-    pub(crate) fn may_explain(&self, time: Instant) -> bool {
+    pub fn may_explain(&self, time: Instant) -> bool {
         let is_unknown = match self.is_crash() {
             true => self.plain_verdict(time) == Verdict::Fails(None),
             false => {

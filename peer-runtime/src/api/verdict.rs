@@ -76,7 +76,7 @@ pub(crate) struct Printed {
 
 /// What was running when the incident happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Context {
+pub enum Context {
     Test,
     /// A nemesis that has the peer among its nodes.
     Nemesis,
@@ -85,7 +85,7 @@ pub(crate) enum Context {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Verdict {
+pub enum Verdict {
     /// The test has requested, read or allowed the incident.
     Asked,
     Warns(Concern),
@@ -95,7 +95,7 @@ pub(crate) enum Verdict {
 
 /// Why an incident is a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Concern {
+pub enum Concern {
     UnreadExit,
     UnusualStop,
     /// All peers stop together at the end of a scope, so one may fail just because another one has gone.

@@ -75,7 +75,8 @@ impl Warning {
     }
 
     /// Tells the user of a strict test how to expect these kinds.
-    pub(crate) fn hint(kinds: &[Self]) -> String {
+    #[doc(hidden)]
+    pub fn hint(kinds: &[Self]) -> String {
         let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
         let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
         let (names, calls) = (names.join(", "), calls.join(" and "));
@@ -85,7 +86,8 @@ impl Warning {
     }
 
     /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
-    pub(crate) fn is_about_pass(self) -> bool {
+    #[doc(hidden)]
+    pub fn is_about_pass(self) -> bool {
         matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files)
     }
 }
@@ -99,13 +101,13 @@ impl fmt::Display for Warning {
 
 /// What a test or a group has decided about its incidents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Policy {
+pub struct Policy {
     /// Applies to the peers that have no option `crashes` of their own.
-    pub(crate) crashes: Crashes,
-    pub(crate) is_strict: bool,
-    pub(crate) forbids_leaks: bool,
+    pub crashes: Crashes,
+    pub is_strict: bool,
+    pub forbids_leaks: bool,
     /// One bit for each allowed kind of warning.
-    pub(crate) allowed: u32,
+    pub allowed: u32,
 }
 
 impl Default for Policy {
@@ -119,7 +121,7 @@ impl Policy {
         Self { is_strict: setting::is_on("PEER_STRICT"), ..Self::default() }
     }
 
-    pub(crate) fn allowing(self, kinds: &[Warning]) -> Self {
+    pub fn allowing(self, kinds: &[Warning]) -> Self {
         Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
     }
 
@@ -128,7 +130,7 @@ impl Policy {
     }
 
     /// Combines two policies. What either one has set applies.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub fn and(self, other: Self) -> Self {
         Self {
             crashes: if other.crashes == Crashes::Fail { self.crashes } else { other.crashes },
             is_strict: self.is_strict || other.is_strict,

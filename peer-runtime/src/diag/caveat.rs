@@ -13,7 +13,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::display;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Doubt {
+pub enum Doubt {
     /// A history contains operations that were never checked.
     UncheckedHistory { was_checked_before: bool },
     /// The doubt of the checker about a valid history.
@@ -79,7 +79,7 @@ impl Doubt {
 
 /// The reason why a stop was escalated to SIGKILL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Escalation {
+pub enum Escalation {
     /// The stop took longer than this time limit.
     Overdue(Duration),
     Suspended,
@@ -200,14 +200,14 @@ impl fmt::Display for Doubt {
 /// A warning that a passing test may prove less than it seems to. It is printed unless it is withdrawn. Clones refer to
 /// the same warning.
 #[derive(Clone, Debug)]
-pub(crate) struct Caveat(Arc<(Doubt, AtomicBool)>);
+pub struct Caveat(Arc<(Doubt, AtomicBool)>);
 
 impl Caveat {
-    pub(crate) fn new(doubt: Doubt) -> Self {
+    pub fn new(doubt: Doubt) -> Self {
         Self(Arc::new((doubt, AtomicBool::new(true))))
     }
 
-    pub(crate) fn withdraw(&self) {
+    pub fn withdraw(&self) {
         self.0.1.store(false, Ordering::Release);
     }
 

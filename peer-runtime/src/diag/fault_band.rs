@@ -7,7 +7,7 @@ use peer_report::facts::timeline::BandSpan;
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
-pub(crate) struct FaultBand(Arc<BandRecord>);
+pub struct FaultBand(Arc<BandRecord>);
 
 #[derive(Debug)]
 struct BandRecord {
@@ -30,12 +30,12 @@ impl FaultBand {
 // These methods are needed only by the code that injects faults.
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
-    pub(crate) fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
+    pub fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
         Self(Arc::new(BandRecord { text: text.into(), nodes, begun: Instant::now(), ended: OnceLock::new() }))
     }
 
     /// Ends the fault. Only the first call counts.
-    pub(crate) fn end(&self) {
+    pub fn end(&self) {
         self.0.ended.get_or_init(Instant::now);
     }
 }

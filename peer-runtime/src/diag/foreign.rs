@@ -3,5 +3,5 @@
 //! `client_errors` must also handle the wording of this crate's own errors, because a test's failure message may quote
 //! them.
 
-pub(crate) mod crashes;
+pub mod crashes;
 pub(crate) mod last_words;

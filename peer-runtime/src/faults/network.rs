@@ -14,7 +14,7 @@ const OUTSIDE: &str = "add the option `network: None` to start this peer outside
 
 /// A scope's network session, if any. Holds an error if the scope requires a network that could not be started.
 #[derive(Default)]
-pub(crate) struct ScopeNetwork(Mutex<Option<Result<Arc<dyn Session>, Error>>>);
+pub struct ScopeNetwork(Mutex<Option<Result<Arc<dyn Session>, Error>>>);
 
 impl ScopeNetwork {
     /// Creates the state for a nested scope, which shares the network of the `outer` scope.
@@ -25,13 +25,13 @@ impl ScopeNetwork {
 
     /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
     /// returns that error.
-    pub(crate) async fn require(&self, on_lost: OnLost) {
+    pub async fn require(&self, on_lost: OnLost) {
         let started = start_network(on_lost).await;
         *self.0.lock() = Some(started);
     }
 
     /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
-    pub(crate) async fn create(&self, on_lost: OnLost) -> Result<(), Error> {
+    pub async fn create(&self, on_lost: OnLost) -> Result<(), Error> {
         let session = start_network(on_lost).await?;
         let mut own = self.0.lock();
         let ready = match *own {
@@ -44,17 +44,17 @@ impl ScopeNetwork {
         Ok(())
     }
 
-    pub(crate) fn session(&self) -> Result<Option<Arc<dyn Session>>, Error> {
+    pub fn session(&self) -> Result<Option<Arc<dyn Session>>, Error> {
         self.0.lock().clone().transpose()
     }
 
     /// Makes test networks reachable from this thread, and from the threads and processes that this thread starts. Does
     /// nothing if the scope has no network.
-    pub(crate) fn redirect_thread(&self) -> Result<(), Error> {
+    pub fn redirect_thread(&self) -> Result<(), Error> {
         self.session()?.map_or(Ok(()), |session| session.redirect_thread())
     }
 
-    pub(crate) fn reserve(&self) -> Result<Option<Endpoint>, Error> {
+    pub fn reserve(&self) -> Result<Option<Endpoint>, Error> {
         self.session()?.map(|session| session.reserve()).transpose()
     }
 
@@ -75,13 +75,13 @@ impl ScopeNetwork {
     }
 
     /// Builds the network's part of the test report. Blocks until the switch answers, and fails if the switch is lost.
-    pub(crate) fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
+    pub fn report(&self, has_failed: bool) -> Result<NetworkReport, Error> {
         let Ok(Some(session)) = self.session() else { return Ok(NetworkReport::default()) };
         session.report(has_failed).map_err(|error| Error::new(ErrorKind::Io, "the network", error.to_string()))
     }
 
     /// Returns the seed of the network's random packet losses.
-    pub(crate) fn seed(&self) -> Option<u64> {
+    pub fn seed(&self) -> Option<u64> {
         Some(self.session().ok()??.seed())
     }
 

@@ -19,21 +19,12 @@ use super::messages::Payload;
 /// Returns the seed inputs for the named fuzz target.
 pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
     match target {
-        #[cfg(feature = "test")]
         "cargo" => super::cargo::seeds(),
         "console" => console(),
         "frames" => frames(),
         "hello" => hello(),
         "logs" => super::logs::seeds(),
         "http" => super::http::seeds(),
-        #[cfg(feature = "faults")]
-        "histories" => super::faults::saved_histories(),
-        #[cfg(feature = "faults")]
-        "crash_states" => vec![crate::exploration::saved::pinned()],
-        #[cfg(feature = "faults")]
-        "schedules" => vec![crate::nemesis::file::PINNED.into(), crate::nemesis::file::PINNED_3.into()],
-        #[cfg(feature = "faults")]
-        "packets" => super::packets::seeds(),
         "payloads" => super::payloads::seeds(),
         #[cfg(feature = "erlang")]
         "terms" => terms(),

@@ -18,7 +18,7 @@ use super::pending_calls::{CallAnswer, QUESTION};
 use crate::os::stack_copy::ProcessCopy;
 
 /// Makes `panic` fetch its backtrace on demand from the peer that reported the panic.
-pub(crate) fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
+pub fn attach(peer: &Arc<Incarnation>, panic: &mut RemotePanic) {
     let of = Arc::downgrade(peer);
     let backtrace = panic.fetch_with(move |number| of.upgrade().map(|peer| fetch(&peer, number)).unwrap_or_default());
     let mut all = peer.link.backtraces.lock();

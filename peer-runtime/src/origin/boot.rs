@@ -59,11 +59,13 @@ use crate::protocol::wire::first_edition;
 pub struct Start(Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>);
 
 impl Start {
-    pub(crate) fn new(start: impl Future<Output = Result<Peer, Error>> + Send + 'static) -> Self {
+    #[doc(hidden)]
+    pub fn new(start: impl Future<Output = Result<Peer, Error>> + Send + 'static) -> Self {
         Self(Box::pin(start))
     }
 
-    pub(crate) fn failed(error: Error) -> Self {
+    #[doc(hidden)]
+    pub fn failed(error: Error) -> Self {
         Self::new(std::future::ready(Err(error)))
     }
 }

@@ -4,15 +4,15 @@ use std::fmt;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
-pub(crate) struct CallName {
+pub struct CallName {
     /// The path of the function that runs in the node. Reports look for this path in the node's stacks.
-    pub(crate) function: Arc<str>,
+    pub function: Arc<str>,
     /// The rank that the call runs, if `function` is the body of an `everywhere` test.
-    pub(crate) rank: Option<usize>,
+    pub rank: Option<usize>,
 }
 
 impl CallName {
-    pub(crate) fn of(function: impl Into<Arc<str>>) -> Self {
+    pub fn of(function: impl Into<Arc<str>>) -> Self {
         Self { function: function.into(), rank: None }
     }
 

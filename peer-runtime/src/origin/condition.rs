@@ -108,7 +108,7 @@ pub(super) fn probe_link(peer: &Incarnation) {
 
 /// Checks once whether the process seems to be exiting. If so, records the current time as the start of the exit,
 /// unless an earlier time is already recorded. Can be called from any thread.
-pub(crate) fn look_for_end(peer: &Incarnation) -> bool {
+pub fn look_for_end(peer: &Incarnation) -> bool {
     !matches!(record(peer, peer.process.condition(CheckDepth::Gentle)), Condition::Healthy | Condition::Unknown)
 }
 

@@ -24,7 +24,7 @@ const SHOWN: usize = 5;
 
 /// The state of a peer at one moment, for example when a test failed.
 #[derive(Clone)]
-pub(crate) struct Snapshot {
+pub struct Snapshot {
     peer: Arc<Incarnation>,
     state: PeerState,
     at: Instant,
@@ -54,7 +54,7 @@ impl Snapshot {
     }
 
     /// Describes the peer's state and current activity in one line.
-    pub(crate) fn doing(&self) -> String {
+    pub fn doing(&self) -> String {
         let Description { state, barriers, calls, .. } = self.description();
         let at = barriers.iter().map(|barrier| format!(", at barrier {barrier}"));
         let doing: String = at.chain(calls.iter().map(|call| format!(", in call {call}"))).collect();
@@ -73,7 +73,7 @@ impl Snapshot {
         }
     }
 
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.peer.identity.name
     }
 
@@ -81,13 +81,13 @@ impl Snapshot {
         self.peer.identity.node()
     }
 
-    pub(crate) fn description(&self) -> Description {
+    pub fn description(&self) -> Description {
         self.description_with_places(|_| None)
     }
 
     /// Describes the peer. `place_of` takes the function name of a call in flight, and returns where that call is
     /// waiting.
-    pub(crate) fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
+    pub fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
         let state = self.state();
         let paused = self.paused && !matches!(state, PeerState::Down(_));
         let calls = first(self.calls.iter().map(|CallInFlight { name, time, has_caller }| {

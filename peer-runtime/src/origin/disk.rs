@@ -152,7 +152,8 @@ impl Disk {
     }
 
     /// Like [`heal`](Self::heal), but later power losses stay torn.
-    pub(crate) async fn heal_io(&self) -> Result<(), Error> {
+    #[doc(hidden)]
+    pub async fn heal_io(&self) -> Result<(), Error> {
         self.change("heal", Change::HealIo).await
     }
 
@@ -164,7 +165,8 @@ impl Disk {
 
     /// With a seed in `tear`, this one power loss is torn. It then waits briefly for the next sync, because a node
     /// that syncs each write has unsynced changes at hardly any other time.
-    pub(crate) async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
+    #[doc(hidden)]
+    pub async fn power_off(self, tear: Option<u64>) -> Result<PowerLoss, Error> {
         // Run on the I/O thread, so that the power loss continues if this future is dropped.
         let loss = io_thread::run(async move { self.kill_and_restore(tear).await }).await;
         loss.ok_or_else(|| Error::new(ErrorKind::Io, POWER_OFF, "the I/O thread has finished"))?
@@ -199,7 +201,8 @@ impl Disk {
         self.device(operation)?.change(change).await.map_err(self.failed(operation))
     }
 
-    pub(crate) fn device(&self, operation: &str) -> Result<&dyn Device, Error> {
+    #[doc(hidden)]
+    pub fn device(&self, operation: &str) -> Result<&dyn Device, Error> {
         self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
                 .on(self.0.node())

@@ -13,25 +13,25 @@ use crate::diag::state::PeerState;
 use crate::process::host::HostLease;
 use crate::util::cargo;
 
-pub(crate) struct Footprint {
-    pub(crate) name: String,
+pub struct Footprint {
+    pub name: String,
     /// The process id, or `None` if the peer runs on another host.
-    pub(crate) pid: Option<u32>,
+    pub pid: Option<u32>,
     /// The peer's host and its directory on that host, if the option `on` is set.
-    pub(crate) far: Option<(HostLease, PathBuf)>,
-    pub(crate) state: PeerState,
+    pub far: Option<(HostLease, PathBuf)>,
+    pub state: PeerState,
     /// A lower bound for the modification time of any file that the peer wrote.
-    pub(crate) since: SystemTime,
-    pub(crate) program: PathBuf,
+    pub since: SystemTime,
+    pub program: PathBuf,
     /// Whether the peer's executable comes from this workspace. That is assumed if it was built together with the
     /// origin's executable.
-    pub(crate) is_of_workspace: bool,
+    pub is_of_workspace: bool,
     /// Whether the peer may share its standard descriptors with the origin.
-    pub(crate) shares_output: bool,
+    pub shares_output: bool,
     /// The working directory in which the peer started.
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     /// The peer's arguments and environment values, interpreted as paths.
-    pub(crate) named: Vec<PathBuf>,
+    pub named: Vec<PathBuf>,
 }
 
 impl Footprint {

@@ -26,7 +26,7 @@ use crate::faults::device::Device;
 use crate::process::client::SpawnRequest;
 
 /// An owner that keeps track of its peers, so that it can stop them.
-pub(crate) trait Adopter: Owner {
+pub trait Adopter: Owner {
     /// Marks a start as in progress until the returned guard is dropped.
     fn starting(&self) -> Box<dyn Any + Send>;
 
@@ -98,7 +98,7 @@ impl LaunchSpec {
 }
 
 /// A callback that runs after each restart. On failure it returns an error message.
-pub(crate) type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
+pub type AfterRestart = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), String>> + Send>> + Send + Sync>;
 
 /// An entry in a linked list of launch specifications, from oldest to newest. Old entries are never freed, because
 /// [`Peer::options`](crate::Peer::options) returns references that live as long as the handle.
@@ -123,7 +123,7 @@ impl Drop for Revision {
 }
 
 /// The state that all clones of a [`Peer`](crate::Peer) share.
-pub(crate) struct Handle {
+pub struct Handle {
     first: Revision,
     current: Mutex<Arc<Incarnation>>,
     /// Notified when a restart has replaced `current`.

@@ -16,9 +16,9 @@ use crate::process::host::HostLease;
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
 
-pub(crate) struct Identity {
+pub struct Identity {
     /// The name of the peer, with its host if another peer of the scope has the same name.
-    pub(crate) name: Arc<str>,
+    pub name: Arc<str>,
     /// The expression by which the test's source code refers to the peer, such as `nodes[1]`.
     pub(super) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
@@ -30,7 +30,7 @@ pub(crate) struct Identity {
     /// The path of the peer's own directory on the peer's host.
     pub(super) directory: Option<OsString>,
     /// When the process was spawned.
-    pub(crate) since: Instant,
+    pub since: Instant,
     /// The full name. The origin guesses it until the node reports it.
     pub(super) node: Mutex<String>,
     /// The process id. If the node is started through a command prefix, this is the id of the prefix process until the

@@ -24,10 +24,10 @@ use crate::diag::state::PeerState;
 use crate::process::client::Process;
 
 /// The state of one OS process of a peer, shared between the peer's handles and the control task.
-pub(crate) struct Incarnation {
-    pub(crate) identity: Identity,
-    pub(crate) life: Life,
-    pub(crate) link: Link,
+pub struct Incarnation {
+    pub identity: Identity,
+    pub life: Life,
+    pub link: Link,
     pub(crate) process: Arc<Process>,
     pub(super) console: Console,
     pub(super) pause: Pause,
@@ -45,12 +45,12 @@ impl Incarnation {
     }
 
     /// The incidents of the peer's scope.
-    pub(crate) fn incidents(&self) -> &Incidents {
+    pub fn incidents(&self) -> &Incidents {
         self.owner.incidents()
     }
 
     /// Records that the test has received a panic of this process as an error, unless the error goes elsewhere.
-    pub(crate) fn panic_received(&self, location: &str) {
+    pub fn panic_received(&self, location: &str) {
         if self.owner.errors_reach_test() {
             self.incidents().panic_received(&self.identity.name, location);
         }
@@ -79,7 +79,7 @@ impl Incarnation {
 
     /// Kills the process, and waits until it is gone. `operation` names the caller in the console note. Returns `false`
     /// if the process exited for another reason first.
-    pub(crate) async fn kill(&self, operation: &str) -> bool {
+    pub async fn kill(&self, operation: &str) -> bool {
         self.observe(Observation::Attempt);
         let was_running = !self.process.has_ended();
         if was_running {

@@ -9,8 +9,8 @@ use tokio::sync::watch;
 
 /// Counts the current grants of a peer, across its restarts. Clones refer to the same counts.
 #[derive(Clone)]
-pub(crate) struct Leniency {
-    pub(crate) exits: Exits,
+pub struct Leniency {
+    pub exits: Exits,
     hindrances: Count,
 }
 
@@ -23,7 +23,7 @@ impl Default for Leniency {
 }
 
 /// A guard that keeps a grant in force until it is dropped.
-pub(crate) struct Grant(Count);
+pub struct Grant(Count);
 
 impl Grant {
     fn new(count: &Count) -> Self {
@@ -40,7 +40,7 @@ impl Drop for Grant {
 
 /// Counts the grants that make an exit count as requested. A peer has such a count, and so has each of its processes.
 #[derive(Clone)]
-pub(crate) struct Exits(Count);
+pub struct Exits(Count);
 
 impl Default for Exits {
     fn default() -> Self {
@@ -49,7 +49,7 @@ impl Default for Exits {
 }
 
 impl Exits {
-    pub(crate) fn allow(&self) -> Grant {
+    pub fn allow(&self) -> Grant {
         Grant::new(&self.0)
     }
 
@@ -60,19 +60,19 @@ impl Exits {
 
 impl Leniency {
     /// Records that a fault may keep the peer from making progress, for example from becoming ready.
-    pub(crate) fn hinder(&self) -> Grant {
+    pub fn hinder(&self) -> Grant {
         Grant::new(&self.hindrances)
     }
 
     /// Runs `work`, and returns its result. Also returns whether there was a hindrance at any time meanwhile.
-    pub(crate) async fn watch<T>(&self, work: impl Future<Output = T>) -> (T, bool) {
+    pub async fn watch<T>(&self, work: impl Future<Output = T>) -> (T, bool) {
         let mut changes = self.hindrances.subscribe();
         let was_hindered = *changes.borrow_and_update() > 0;
         (work.await, was_hindered || changes.has_changed().unwrap_or_default())
     }
 
     /// Completes when `limit` has passed without a hindrance. The time starts again after each hindrance.
-    pub(crate) fn unhindered_for(&self, limit: Duration) -> impl Future<Output = ()> + Send + use<> {
+    pub fn unhindered_for(&self, limit: Duration) -> impl Future<Output = ()> + Send + use<> {
         let (count, mut deadline) = (self.hindrances.clone(), Deadline::of_user(limit));
         async move {
             let mut changes = count.subscribe();

@@ -20,7 +20,7 @@ use crate::diag::state::PeerState;
 /// process exits for another reason first.
 pub(super) type Order = (Request, Option<oneshot::Sender<()>>);
 
-pub(crate) struct Life {
+pub struct Life {
     status: Mutex<Status>,
     orders: mpsc::UnboundedSender<Order>,
     gone: watch::Sender<bool>,
@@ -32,7 +32,7 @@ pub(crate) struct Life {
     pub(super) unexpected: OnceLock<Arc<UnexpectedExit>>,
     pub(super) observations: Arc<Observations>,
     /// The faults that allow this process to exit.
-    pub(crate) exits: Exits,
+    pub exits: Exits,
 }
 
 #[derive(Clone, Debug)]
@@ -68,17 +68,17 @@ impl Life {
         self.status.lock().state.clone()
     }
 
-    pub(crate) fn is_down(&self) -> bool {
+    pub fn is_down(&self) -> bool {
         matches!(self.status.lock().state, PeerState::Down(_))
     }
 
     /// Whether the process is down because the test has killed it or cut its power.
-    pub(crate) fn was_killed(&self) -> bool {
+    pub fn was_killed(&self) -> bool {
         self.is_down() && self.ending.get().is_some_and(Ending::is_by_kill)
     }
 
     /// Whether the process has ended while a fault allowed that.
-    pub(crate) fn has_left(&self) -> bool {
+    pub fn has_left(&self) -> bool {
         self.ending.get().is_some_and(|ending| ending.requests.may_end && !ending.exit.shows_crash_signal())
     }
 
@@ -141,7 +141,7 @@ impl Life {
     }
 
     /// Waits until the process has ended and its name and ports are free. Returns why it went down.
-    pub(crate) async fn wait_gone(&self) -> Reason {
+    pub async fn wait_gone(&self) -> Reason {
         io_thread::is_set(&mut self.gone.subscribe()).await;
         self.ending.get().map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
     }
@@ -166,13 +166,13 @@ impl Life {
     }
 
     /// If the process has begun to exit, waits until the peer is gone.
-    pub(crate) async fn finish_crash(&self) {
+    pub async fn finish_crash(&self) {
         if !self.confirm().await {
             self.wait_gone().await;
         }
     }
 
-    pub(crate) fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
+    pub fn unexpected_exit(&self) -> Option<Arc<UnexpectedExit>> {
         self.unexpected.get().cloned()
     }
 }

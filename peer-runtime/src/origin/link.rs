@@ -14,7 +14,7 @@ use crate::protocol::link::handshake::Hello;
 use crate::protocol::link::outbox::Outbox;
 
 #[derive(Default)]
-pub(crate) struct Link {
+pub struct Link {
     pub(super) frame_limit: usize,
     /// Whether the node speaks the [`first_edition`](crate::protocol::wire::first_edition) of the protocol.
     pub(super) is_first_edition: bool,
@@ -34,7 +34,7 @@ pub(crate) struct Link {
 impl Link {
     /// Returns the number that identifies the node's process in mailbox addresses. `None` until the node has sent its
     /// hello.
-    pub(crate) fn home(&self) -> Option<u128> {
+    pub fn home(&self) -> Option<u128> {
         self.hello.get().map(|hello| hello.home)
     }
 

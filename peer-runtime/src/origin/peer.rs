@@ -71,7 +71,8 @@ impl Peer {
     }
 
     /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
-    pub(crate) fn call_as<F, A, M>(&self, shown: CallName, function: F, args: A) -> Call<F::Output>
+    #[doc(hidden)]
+    pub fn call_as<F, A, M>(&self, shown: CallName, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
     {
@@ -478,47 +479,57 @@ impl Peer {
 
     /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host
     /// if another peer has the same name.
-    pub(crate) fn id(&self) -> &NodeId {
+    #[doc(hidden)]
+    pub fn id(&self) -> &NodeId {
         &self.handle.launch_spec().id
     }
 
-    pub(crate) fn has_disk(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_disk(&self) -> bool {
         self.handle.launch_spec().disk.is_some()
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_paused(&self) -> bool {
         let current = self.current();
         current.pause.is_paused() && !current.life.is_down()
     }
 
     /// The current process of the peer, which a restart replaces.
-    pub(crate) fn current(&self) -> Arc<Incarnation> {
+    #[doc(hidden)]
+    pub fn current(&self) -> Arc<Incarnation> {
         self.handle.current()
     }
 
-    pub(crate) fn leniency(&self) -> &super::leniency::Leniency {
+    #[doc(hidden)]
+    pub fn leniency(&self) -> &super::leniency::Leniency {
         &self.handle.launch_spec().leniency
     }
 
     /// Completes when a restart has spawned the next process after this call. That process may still be booting.
-    pub(crate) fn next_process(&self) -> impl Future<Output = ()> {
+    #[doc(hidden)]
+    pub fn next_process(&self) -> impl Future<Output = ()> {
         self.handle.replaced.notified()
     }
 
     /// Describes an injected fault among the peer's output lines.
-    pub(crate) fn note_fault(&self, text: &str) {
+    #[doc(hidden)]
+    pub fn note_fault(&self, text: &str) {
         self.current().console.fault(text);
     }
 
-    pub(crate) fn from_handle(handle: Arc<Handle>) -> Self {
+    #[doc(hidden)]
+    pub fn from_handle(handle: Arc<Handle>) -> Self {
         Self { handle }
     }
 
-    pub(crate) fn is(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn is(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.handle, &other.handle)
     }
 
-    pub(crate) fn weak(&self) -> Weak<Handle> {
+    #[doc(hidden)]
+    pub fn weak(&self) -> Weak<Handle> {
         Arc::downgrade(&self.handle)
     }
 }

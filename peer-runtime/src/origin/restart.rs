@@ -93,7 +93,8 @@ impl Peer {
     }
 
     /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
-    pub(crate) fn after_restart(&self, prepare: AfterRestart) {
+    #[doc(hidden)]
+    pub fn after_restart(&self, prepare: AfterRestart) {
         let _ = self.handle.after_restart.set(prepare);
     }
 }
@@ -104,7 +105,7 @@ async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), E
 }
 
 /// The first half of a restart, which ends when the new process has booted.
-pub(crate) async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
+pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
     let Some(restarting) = Restarting::new(&peer.handle) else {
         let what = "another restart of the node is in progress";
         return Err(peer.current().error(ErrorKind::NoProcess(None), RESTART, what).hint("wait for it to finish"));
@@ -135,7 +136,7 @@ pub(crate) async fn restart_process(peer: Peer, options: Option<Box<StartOptions
 }
 
 /// The second half of a restart, which runs the test's `each` function.
-pub(crate) async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
+pub async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
     let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
     // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
     prepare().await.map_err(|problem| {

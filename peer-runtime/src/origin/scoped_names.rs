@@ -11,7 +11,7 @@ use super::location::Location;
 
 /// Maps each peer name to the location and identity of every peer that has used the name.
 #[derive(Default)]
-pub(crate) struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
+pub struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
 
 type Located = (Option<Location>, NodeId);
 

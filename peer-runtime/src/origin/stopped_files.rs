@@ -9,19 +9,22 @@ use super::peer::Peer;
 
 impl Peer {
     /// Returns the working directory that the options give the peer on this machine.
-    pub(crate) fn working_dir(&self) -> Option<&Path> {
+    #[doc(hidden)]
+    pub fn working_dir(&self) -> Option<&Path> {
         let options = &self.handle.launch_spec().options;
         options.current_dir.as_deref().filter(|_| options.on.is_none())
     }
 
     /// Returns the directory of the option `own_dir`, if it is on this machine.
-    pub(crate) fn own_dir(&self) -> Option<&Path> {
+    #[doc(hidden)]
+    pub fn own_dir(&self) -> Option<&Path> {
         self.working_dir().filter(|_| self.handle.launch_spec().options.own_dir)
     }
 
     /// Calls `edit` with the peer's own directory, on a thread that may block. No restart can begin meanwhile. Returns
     /// `None` without a call if the peer is running or restarting, or if its scope has ended.
-    pub(crate) async fn edit_while_down<T: Send + 'static>(
+    #[doc(hidden)]
+    pub async fn edit_while_down<T: Send + 'static>(
         &self,
         edit: impl FnOnce(&Path) -> T + Send + 'static,
     ) -> Option<T> {

@@ -10,7 +10,7 @@ mod macho;
 mod macos;
 
 #[cfg(target_os = "linux")]
-pub(crate) use elf::Functions;
+pub use elf::Functions;
 #[cfg(target_os = "macos")]
 pub(crate) use macos::Functions;
 
@@ -21,14 +21,14 @@ unsafe extern "C" {
 }
 
 /// Whether the executable has the symbols of its private functions, which `strip = true` removes.
-pub(crate) fn has_symbols() -> bool {
+pub fn has_symbols() -> bool {
     Functions::named(&["2os9functions7callers"]).exist()
 }
 
 /// The return addresses of the calling thread, innermost first. Reads no debug information.
 // It is never inlined, because `has_symbols` looks for its symbol.
 #[inline(never)]
-pub(crate) fn callers() -> Vec<usize> {
+pub fn callers() -> Vec<usize> {
     unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
         // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that `callers` passed to
         // the unwinder.

@@ -13,22 +13,20 @@ mod short_path;
 mod tcp_owner;
 mod turns;
 
-pub(crate) use files::{OPEN_TO_ENTER, written_files};
-pub(crate) use machine::{awaits_crash_signal, is_dumping_core, out_of_memory_kills};
+pub(crate) use files::OPEN_TO_ENTER;
+pub use files::written_files;
+#[cfg(hosts)]
+pub(crate) use libraries::libraries;
+pub use limits::read_limits;
+pub(crate) use locks::{LOCK_RETRY, open_lock};
+pub use machine::core_pattern;
+pub(crate) use machine::{available_memory, awaits_crash_signal, is_dumping_core, out_of_memory_kills};
+pub use parent::stderr_of_parent;
+#[cfg(hosts)]
+pub(crate) use ports::default_interface;
+#[cfg(hosts)]
+pub(crate) use ports::network_identity;
 pub(crate) use ports::{ephemeral_ports, is_listed_for_udp, reserved_ports};
 pub(crate) use short_path::ShortPath;
-
-pub(crate) use machine::core_pattern;
 #[cfg(feature = "erlang")]
 pub(crate) use tcp_owner::is_connected_to;
-#[cfg(hosts)]
-pub(crate) use {
-    libraries::libraries,
-    ports::{default_interface, network_identity},
-};
-pub(crate) use {
-    limits::read_limits,
-    locks::{LOCK_RETRY, open_lock},
-    machine::available_memory,
-    parent::stderr_of_parent,
-};

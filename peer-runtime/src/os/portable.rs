@@ -5,7 +5,7 @@ mod absent;
 mod locks;
 mod short_path;
 
-pub(crate) use absent::*;
+pub use absent::*;
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub(crate) use short_path::ShortPath;
 

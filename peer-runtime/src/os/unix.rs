@@ -7,5 +7,5 @@ mod terminate;
 pub(crate) use addresses::addresses;
 #[cfg(hosts)]
 pub(crate) use addresses::interfaces;
-pub(crate) use search::contains;
-pub(crate) use terminate::{defer_signals, die_of};
+pub use search::contains;
+pub use terminate::{defer_signals, die_of};

@@ -19,25 +19,24 @@ mod replace;
 mod request;
 mod tracing;
 
-pub(crate) use handle::Process;
+pub use handle::Process;
 #[cfg(hosts)]
 pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
-pub(crate) use keeper::{end_keeper, run_by};
-pub(crate) use keeper::{interrupted, runner};
+pub use keeper::{end_keeper, interrupted, run_by, runner};
 use peer_inspect::Tracing;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace;
-pub(crate) use request::{Output, SpawnRequest, Stdin};
+pub use request::{Output, SpawnRequest, Stdin};
 
 /// A newly spawned process, with the origin's ends of its pipes.
 #[derive(Debug)]
-pub(crate) struct Spawned {
-    pub(crate) process: Arc<Process>,
+pub struct Spawned {
+    pub process: Arc<Process>,
     /// If the process has another standard input, this is a pipe without a reader.
-    pub(crate) stdin: OwnedFd,
+    pub stdin: OwnedFd,
     pub(crate) frames: Option<OwnedFd>,
-    pub(crate) console: Option<OwnedFd>,
+    pub console: Option<OwnedFd>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +53,7 @@ static REQUESTS: Semaphore = Semaphore::const_new(16);
 
 /// Spawns a process. If it is a peer, `name` is the peer's name, and the call fails with `AddrInUse` if that name is
 /// taken. Call it on the I/O thread.
-pub(crate) async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
+pub async fn spawn(request: SpawnRequest, name: Option<&str>) -> io::Result<Spawned> {
     spawn_as(request, name, Role::Local).await
 }
 

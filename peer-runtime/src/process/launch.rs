@@ -14,23 +14,29 @@ mod program;
 pub(crate) mod proxy_shell;
 
 #[cfg(hosts)]
+pub(crate) use host::Executable;
+#[cfg(hosts)]
+pub(crate) use host::NEEDS;
+#[cfg(hosts)]
 pub(crate) use host::NOT_REMOVED;
 #[cfg(hosts)]
-pub(crate) use host::{Executable, NEEDS, connector, sets_directory, sets_variable};
-pub(crate) use placement::PLACEMENT;
+pub(crate) use host::connector;
+#[cfg(hosts)]
+pub(crate) use host::sets_directory;
+#[cfg(hosts)]
+pub(crate) use host::sets_variable;
+use peer_base::util::name;
+use peer_node::diag::error::Error;
+use peer_node::protocol::wire::{MAIN, SELF};
 #[cfg(hosts)]
 pub(crate) use placement::is_placed;
-pub(crate) use placement::{machines, problem};
+pub use placement::{PLACEMENT, machines, problem};
 pub(crate) use placement::{may_be_placed, place};
-
 use program::program_of;
 
 use crate::api::options::{Connection, Exec, Input, StartOptions};
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest, Stdin};
-use peer_base::util::name;
-use peer_node::diag::error::Error;
-use peer_node::protocol::wire::{MAIN, SELF};
 
 /// The name of the command-line flag that makes a process a node. An executable that does not know the flag prints this
 /// name in its error message.
@@ -40,7 +46,7 @@ pub(crate) const FLAG: &str = "peer-node";
 pub(crate) const RELEASES: &str = "peer-releases";
 
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
-pub(crate) fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
+pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     if let Some(erlang) = &options.erlang {
         return erlang::request(erlang, options);
     }

@@ -159,7 +159,7 @@ fn make_both(path: &Path) -> io::Result<()> {
 }
 
 /// Removes a directory recursively, including subdirectories that lack write permission.
-pub(crate) fn remove(path: &Path) -> io::Result<()> {
+pub fn remove(path: &Path) -> io::Result<()> {
     let removed = match fs::remove_dir_all(path) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             make_writable(path)?;

@@ -83,7 +83,7 @@ pub(super) fn of_peer(name: &str) -> String {
 
 /// Returns the parent of all directories that this process creates: `tmp` in cargo's target directory, or else the
 /// system's temporary directory.
-pub(crate) fn base() -> &'static Path {
+pub fn base() -> &'static Path {
     static BASE: OnceLock<PathBuf> = OnceLock::new();
     BASE.get_or_init(|| cargo::output_dir().and_then(|target| writable(target.join("tmp"))).unwrap_or_else(temporary))
 }

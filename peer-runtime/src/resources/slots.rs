@@ -32,10 +32,10 @@ mod tests;
 use lock::{Cancel, Lock};
 
 /// The maximum budget. It is limited because an exclusive test needs one file descriptor for each slot.
-pub(crate) const MOST: u32 = 256;
+pub const MOST: u32 = 256;
 
 /// The number of slots that an exclusive test requests. It exceeds any budget.
-pub(crate) const ALONE: u32 = u32::MAX;
+pub const ALONE: u32 = u32::MAX;
 
 #[derive(Debug)]
 struct Slots {
@@ -47,18 +47,18 @@ struct Slots {
 
 /// Slots that this process holds. Dropping this value releases them.
 #[derive(Debug, Default)]
-pub(crate) struct Taken {
+pub struct Taken {
     #[cfg_attr(not(test), expect(dead_code, reason = "dropping the locks releases the slots"))]
     locks: Vec<Lock>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Wait {
-    pub(crate) time: Duration,
+pub struct Wait {
+    pub time: Duration,
     /// Number of slots that the test is waiting for.
-    pub(crate) slots: usize,
+    pub slots: usize,
     /// Total number of slots.
-    pub(crate) of: usize,
+    pub of: usize,
 }
 
 impl fmt::Display for Wait {
@@ -145,13 +145,13 @@ fn report(error: &io::Error) {
 }
 
 /// Removes and returns the reason why tests run without a budget, if a reason has been recorded since the last call.
-pub(crate) fn take_problem() -> Option<String> {
+pub fn take_problem() -> Option<String> {
     PROBLEM.lock().take()
 }
 
 /// Sets the budget unless it is already set, and returns the budget in effect. If `jobs` is `None`, the budget is this
 /// machine's default budget multiplied by `machines`.
-pub(crate) fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
+pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
     *BUDGET.get_or_init(|| jobs.unwrap_or_else(|| budget::default_budget().saturating_mul(machines)).clamp(1, MOST))
 }
 
@@ -159,7 +159,7 @@ pub(crate) fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
 /// the wait gets long.
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
-pub(crate) fn take_for(weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Taken> {
+pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Taken> {
     let Some((slots, cancel)) = &*SHARED else { return Some(Taken::default()) };
     slots.take(weight, cancel, on_wait).unwrap_or_else(|error| {
         report(&error);
@@ -168,7 +168,7 @@ pub(crate) fn take_for(weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Ta
 }
 
 /// Cancels every current and future [`take_for`] call in this process.
-pub(crate) fn cancel_all() {
+pub fn cancel_all() {
     if let Some((_, cancel)) = &*SHARED {
         cancel.cancel();
     }

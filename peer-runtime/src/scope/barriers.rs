@@ -24,7 +24,7 @@ use timeout_report::TimeoutReport;
 
 static ALL: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
 
-pub(crate) struct Barriers {
+pub struct Barriers {
     /// The id of the scope that owns these barriers.
     scope: u64,
     is_test: bool,
@@ -196,19 +196,19 @@ impl Barriers {
     }
 
     /// Excludes the origin from all barriers, except those that wait for a fixed number of participants with `parties`.
-    pub(crate) fn restrict_to_nodes(&self) {
+    pub fn restrict_to_nodes(&self) {
         *self.participants.lock() = Participants::Nodes;
     }
 
     /// Restricts the participants to the nodes with these names; `None` lifts the restriction.
-    pub(crate) fn restrict(&self, ranks: Option<Vec<String>>) {
+    pub fn restrict(&self, ranks: Option<Vec<String>>) {
         *self.participants.lock() =
             ranks.map_or(Participants::NodesAndOrigin, |names| Participants::Ranks { names, left: None });
     }
 
     /// Called when the node `name` has finished the body of an `everywhere` test. Breaks all current and future
     /// barriers that wait for that node.
-    pub(crate) fn rank_leaves(&self, name: &str, node: &str) {
+    pub fn rank_leaves(&self, name: &str, node: &str) {
         let text = "the node has finished its test body and will not arrive";
         let broken = Broken { node: Some(node.to_owned()), ..Broken::new(Break::Ended, text) };
         let mut table = self.table.lock();
@@ -228,7 +228,7 @@ impl Barriers {
 
     /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name, the time waited, and
     /// the missing nodes.
-    pub(crate) fn waits_of_own_threads(&self) -> Vec<String> {
+    pub fn waits_of_own_threads(&self) -> Vec<String> {
         let all: Vec<_> = ALL.lock().iter().filter_map(Weak::upgrade).collect();
         all.iter().flat_map(|other| other.waits_by(self.scope)).collect()
     }

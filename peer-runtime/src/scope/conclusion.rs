@@ -13,7 +13,7 @@ use crate::api::verdict::{Context, Verdict};
 use crate::api::warning::Policy;
 
 /// Why a scope ends.
-pub(crate) enum Occasion<'a> {
+pub enum Occasion<'a> {
     /// Its test or group has ended, for the reason `why`. The linked peers stop, and are killed once `too_late`
     /// completes.
     OwnerEnded { why: &'a str, too_late: Pin<Box<dyn Future<Output = ()> + Send + 'a>> },
@@ -25,25 +25,26 @@ pub(crate) enum Occasion<'a> {
 }
 
 impl<'a> Occasion<'a> {
-    pub(crate) fn without_deadline(why: &'a str) -> Self {
+    pub fn without_deadline(why: &'a str) -> Self {
         Self::OwnerEnded { why, too_late: Box::pin(std::future::pending()) }
     }
 }
 
 /// The result of a scope.
 #[derive(Default)]
-pub(crate) struct Conclusion {
+pub struct Conclusion {
     /// The failures and the warnings, oldest first.
-    pub(crate) incidents: Vec<Judged>,
+    pub incidents: Vec<Judged>,
     /// What the peers of the enclosing groups did during the scope. Those groups report it when they end.
-    pub(crate) of_groups: Vec<Judged>,
+    pub of_groups: Vec<Judged>,
     /// Set if the switch of the scope's network was lost.
-    pub(crate) lost_network: Option<Error>,
+    pub lost_network: Option<Error>,
 }
 
 impl Scope {
     /// Ends the scope, and returns each incident that the test did not ask for. It blocks the calling thread.
-    pub(crate) fn conclude(&self, occasion: Occasion<'_>) -> Conclusion {
+    #[doc(hidden)]
+    pub fn conclude(&self, occasion: Occasion<'_>) -> Conclusion {
         let mut conclusion = Conclusion::default();
         let Occasion::OwnerEnded { why, too_late } = occasion else {
             match occasion {

@@ -15,7 +15,7 @@ use crate::util::lines;
 
 /// A callback that displays a console line immediately, and must not block. Its arguments are the node's label and the
 /// line.
-pub(crate) type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
+pub type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
 /// The memory limit, in bytes, for the output that a test keeps in case it fails.
 const KEPT: usize = 16 << 20;

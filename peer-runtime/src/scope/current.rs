@@ -38,7 +38,7 @@ pub(crate) fn has_peer_tests() {
 }
 
 /// Marks the calling thread as belonging to a `#[peer_test]` or a hook. Threads that it starts inherit the mark.
-pub(crate) fn mark_thread_of_test() {
+pub fn mark_thread_of_test() {
     MARK.get().into_iter().flatten().for_each(|mark| mark.set());
 }
 
@@ -48,7 +48,7 @@ pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
 }
 
 /// Returns the root scope, which lasts as long as this process. It owns everything that no other scope owns.
-pub(crate) fn root() -> &'static Scope {
+pub fn root() -> &'static Scope {
     static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
@@ -76,7 +76,7 @@ pub(super) fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
-pub(crate) fn has_entered() -> bool {
+pub fn has_entered() -> bool {
     entered().is_some()
 }
 
@@ -93,7 +93,7 @@ fn no_scope(operation: impl Into<String>) -> Error {
     Error::new(ErrorKind::NoScope, operation, what).hint(ENTER)
 }
 
-pub(super) fn checked(operation: &str) -> Result<Scope, Error> {
+pub fn checked(operation: &str) -> Result<Scope, Error> {
     let scope = scope().ok_or_else(|| no_scope(operation))?;
     scope.check(operation)?;
     Ok(scope)
@@ -129,7 +129,8 @@ impl Scope {
     }
 
     /// Makes the calling thread belong to this scope permanently.
-    pub(crate) fn enter_for_good(&self) {
+    #[doc(hidden)]
+    pub fn enter_for_good(&self) {
         set(Some(self.clone()));
     }
 }

@@ -27,8 +27,8 @@ mod ending;
 mod explorations;
 mod records;
 
-pub(crate) use explorations::Replayable;
-pub(crate) use records::Attachment;
+pub use explorations::Replayable;
+pub use records::Attachment;
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
@@ -87,7 +87,8 @@ impl Scope {
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
-    pub(crate) fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
+    #[doc(hidden)]
+    pub fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name));
         Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
     }
@@ -126,7 +127,8 @@ impl Scope {
         }))
     }
 
-    pub(crate) fn name(&self) -> &str {
+    #[doc(hidden)]
+    pub fn name(&self) -> &str {
         &self.0.name
     }
 
@@ -141,15 +143,18 @@ impl Scope {
     }
 
     /// Returns the id of the scope, which is unique within this process.
-    pub(crate) fn id(&self) -> u64 {
+    #[doc(hidden)]
+    pub fn id(&self) -> u64 {
         self.0.mailboxes.id()
     }
 
-    pub(crate) fn is_test(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_test(&self) -> bool {
         self.0.listener.is_some()
     }
 
-    pub(crate) fn start(&self, options: StartOptions, linked: bool) -> Start {
+    #[doc(hidden)]
+    pub fn start(&self, options: StartOptions, linked: bool) -> Start {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
@@ -171,13 +176,15 @@ impl Scope {
         }
     }
 
-    pub(crate) fn network(&self) -> &ScopeNetwork {
+    #[doc(hidden)]
+    pub fn network(&self) -> &ScopeNetwork {
         &self.0.network
     }
 
     /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
     /// prints a note.
-    pub(crate) fn on_network_lost(&self) -> OnLost {
+    #[doc(hidden)]
+    pub fn on_network_lost(&self) -> OnLost {
         let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
         Box::new(move |report| match listener {
             Some(listener) => listener(report),
@@ -185,32 +192,38 @@ impl Scope {
         })
     }
 
-    pub(crate) fn barriers(&self) -> &Arc<Barriers> {
+    #[doc(hidden)]
+    pub fn barriers(&self) -> &Arc<Barriers> {
         &self.0.barriers
     }
 
     /// Returns the scopes of the enclosing groups, outermost first.
-    pub(crate) fn outer(&self) -> &[Self] {
+    #[doc(hidden)]
+    pub fn outer(&self) -> &[Self] {
         &self.0.outer
     }
 
     /// Iterates over this scope and the scopes of the enclosing groups.
-    pub(crate) fn and_outer(&self) -> impl Iterator<Item = &Self> {
+    #[doc(hidden)]
+    pub fn and_outer(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(self.outer())
     }
 
-    pub(crate) fn incidents(&self) -> &Arc<Incidents> {
+    #[doc(hidden)]
+    pub fn incidents(&self) -> &Arc<Incidents> {
         &self.0.incidents
     }
 
     /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
-    pub(crate) fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
+    #[doc(hidden)]
+    pub fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
         Arc::clone(self.0.trial.get_or_init(|| new())).downcast().expect("all trials have the same type")
     }
 
     /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a
     /// peer's error may go to that operation or job and never reach the test.
-    pub(crate) fn consumers(&self) -> &Arc<Consumers> {
+    #[doc(hidden)]
+    pub fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }
 
@@ -223,7 +236,8 @@ impl Scope {
     }
 
     /// Returns the record of the test's own output and of its `eventually` attempts.
-    pub(crate) fn lane(&self) -> &Lane {
+    #[doc(hidden)]
+    pub fn lane(&self) -> &Lane {
         &self.0.lane
     }
 }

@@ -37,7 +37,7 @@ pub(crate) struct Attempts {
 }
 
 #[derive(Default)]
-pub(crate) struct Lane {
+pub struct Lane {
     output: Mutex<Output>,
     attempts: Mutex<VecDeque<Attempts>>,
     polled_until: Mutex<Option<Instant>>,
@@ -95,12 +95,12 @@ impl Lane {
     }
 
     /// Returns when `stop_polling` was last called.
-    pub(crate) fn polled_until(&self) -> Option<Instant> {
+    pub fn polled_until(&self) -> Option<Instant> {
         *self.polled_until.lock()
     }
 
     /// The lines, oldest first, and then the attempts. Their times are measured from `since`.
-    pub(crate) fn entries(&self, since: Instant) -> Vec<TestActivity> {
+    pub fn entries(&self, since: Instant) -> Vec<TestActivity> {
         let (output, time) = (self.output.lock(), |at: Instant| at.saturating_duration_since(since));
         let oldest = output.lines.iter().next().filter(|_| output.lines.dropped() > 0);
         let dropped = oldest.map(|(at, _)| TestActivity::Dropped { at: time(*at), lines: output.lines.dropped() });

@@ -13,14 +13,14 @@ use crate::origin::Adopter;
 use crate::resources;
 
 /// The scope ends when this value is dropped, and at the latest with its parent.
-pub(crate) struct Nested {
+pub struct Nested {
     scope: Scope,
     in_use: oneshot::Sender<()>,
     cleanup: JoinHandle<()>,
 }
 
 impl Nested {
-    pub(crate) fn new(parent: &Scope) -> Result<Self, Error> {
+    pub fn new(parent: &Scope) -> Result<Self, Error> {
         // An ending parent waits for this guard.
         let starting = parent.starting();
         parent.check("starting a check")?;
@@ -45,12 +45,12 @@ impl Nested {
         Ok(Self { scope, in_use, cleanup })
     }
 
-    pub(crate) fn scope(&self) -> &Scope {
+    pub fn scope(&self) -> &Scope {
         &self.scope
     }
 
     /// Ends the scope, and waits until its peers and files are gone.
-    pub(crate) async fn end(self) {
+    pub async fn end(self) {
         drop(self.in_use);
         let _ = self.cleanup.await; // If the task panicked, there is nothing left to wait for.
     }

@@ -35,7 +35,8 @@ use crate::origin::{Peer, Start};
 pub struct Nodes(Vec<Peer>);
 
 impl Nodes {
-    pub(crate) fn new(nodes: Vec<Peer>) -> Self {
+    #[doc(hidden)]
+    pub fn new(nodes: Vec<Peer>) -> Self {
         Self(nodes)
     }
 }

@@ -31,7 +31,7 @@ struct Panicked {
 }
 
 /// Holds the panics of a scope until they are reported.
-pub(crate) struct Panics {
+pub struct Panics {
     since: Instant,
     state: Mutex<PanicLog>,
 }
@@ -75,18 +75,18 @@ impl Panics {
     }
 
     /// Records why the test is skipped, before the calling thread unwinds.
-    pub(crate) fn skip(&self, why: &str) {
+    pub fn skip(&self, why: &str) {
         self.state.lock().skip.get_or_insert_with(|| why.to_owned());
     }
 
     /// Removes and returns the reason from the test's first `skip`. `skip` unwinds with a panic, and another thread may
     /// catch that panic, so the reason is also stored here.
-    pub(crate) fn take_skip(&self) -> Option<String> {
+    pub fn take_skip(&self) -> Option<String> {
         self.state.lock().skip.take()
     }
 
     /// Returns the number of the newest panic with this message, preferring panics of the calling thread.
-    pub(crate) fn find(&self, message: &str) -> Option<usize> {
+    pub fn find(&self, message: &str) -> Option<usize> {
         let own = std::thread::current().id();
         let state = self.state.lock();
         let newest = || state.kept.iter().rev().filter(|panic| panic.message == message);
@@ -94,7 +94,7 @@ impl Panics {
     }
 
     /// Removes the panic with this number, because it is reported as the test's failure. Returns its stack.
-    pub(crate) fn remove(&self, number: usize) -> Option<Frames> {
+    pub fn remove(&self, number: usize) -> Option<Frames> {
         let kept = &mut self.state.lock().kept;
         let frames = kept.iter().find(|panic| panic.number == number).map(|panic| panic.frames.clone());
         kept.retain(|panic| panic.number != number);
@@ -102,11 +102,11 @@ impl Panics {
     }
 
     /// Keeps the panic of a rank, so that its backtrace is fetched before its node stops.
-    pub(crate) fn keep_remote(&self, panic: Option<RemotePanic>) {
+    pub fn keep_remote(&self, panic: Option<RemotePanic>) {
         self.state.lock().remote = panic;
     }
 
-    pub(crate) fn take_remote(&self) -> Option<RemotePanic> {
+    pub fn take_remote(&self) -> Option<RemotePanic> {
         self.state.lock().remote.take()
     }
 

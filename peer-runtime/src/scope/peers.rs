@@ -40,7 +40,7 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
-pub(super) struct Process {
+pub struct Process {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
     /// Whether code outside the scope has a handle to the peer.

@@ -26,7 +26,7 @@ enum End {
 static END: Mutex<End> = Mutex::new(End::Exit);
 
 /// Declares that the harness ends the scope of the program when this process exits.
-pub(crate) fn let_harness_end() {
+pub fn let_harness_end() {
     *END.lock() = End::Harness;
 }
 
@@ -36,7 +36,7 @@ pub(super) fn is_ended_by_harness() -> bool {
 
 /// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
 /// `PeerDown::Crash` went down while `end` ran.
-pub(crate) fn end_by_harness(end: impl FnOnce()) -> bool {
+pub fn end_by_harness(end: impl FnOnce()) -> bool {
     if replace(End::Harness, End::HarnessBegun { has_crash: false }) {
         end();
     }

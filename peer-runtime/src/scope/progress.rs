@@ -10,10 +10,10 @@ use peer_node::node::extension::NOTE;
 /// The time between two printed lines.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-pub(crate) type Printer = dyn Fn(String) + Send + Sync;
+pub type Printer = dyn Fn(String) + Send + Sync;
 
 #[derive(Default)]
-pub(crate) struct Progress {
+pub struct Progress {
     /// The harness's way to print a line. A plain test has none.
     printer: OnceLock<Weak<Printer>>,
     /// The newest text, and when a line is next due.
@@ -21,17 +21,17 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn print_with(&self, printer: &Arc<Printer>) {
+    pub fn print_with(&self, printer: &Arc<Printer>) {
         self.printer.get_or_init(|| Arc::downgrade(printer));
     }
 
     /// Returns the text for the progress line of a terminal.
-    pub(crate) fn text(&self) -> Option<String> {
+    pub fn text(&self) -> Option<String> {
         Some(self.current.lock().as_ref()?.0.clone())
     }
 
     /// Replaces the text, and prints it if a line is due.
-    pub(crate) fn update(&self, text: String) {
+    pub fn update(&self, text: String) {
         let (now, mut current) = (Instant::now(), self.current.lock());
         if current.take_if(|(_, due)| *due <= now).is_some() {
             self.announce(text.clone());
@@ -40,12 +40,12 @@ impl Progress {
     }
 
     /// Removes the text, and returns it.
-    pub(crate) fn finish(&self) -> Option<String> {
+    pub fn finish(&self) -> Option<String> {
         Some(self.current.lock().take()?.0)
     }
 
     /// Prints a line at once, even if the output of the test is captured.
-    pub(crate) fn announce(&self, text: String) {
+    pub fn announce(&self, text: String) {
         match self.printer.get().and_then(Weak::upgrade) {
             Some(print) => print(text),
             // If standard error is closed, there is nowhere to show the line.

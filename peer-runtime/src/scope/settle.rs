@@ -25,14 +25,14 @@ const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the
 /// failing thread, before that thread drops anything.
-pub(crate) fn settle(scope: &Scope) {
+pub fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
 }
 
 /// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and the survivors of all
 /// scopes.
-pub(crate) fn settle_fully(scope: &Scope) {
+pub fn settle_fully(scope: &Scope) {
     wait_for_ending(scope.0.peers.linked().into_iter().chain(survivors::running()), SETTLED_FULLY);
 }
 
@@ -62,7 +62,7 @@ fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duratio
 }
 
 /// Calls [`settle`] for the test that the calling thread belongs to, if there is one.
-pub(crate) fn settle_test() {
+pub fn settle_test() {
     if let Some(test) = current::test() {
         settle(&test);
     }
@@ -70,7 +70,7 @@ pub(crate) fn settle_test() {
 
 /// Returns the earliest crash of a linked peer that the calling thread's test has not observed. Waits briefly for peers
 /// that are exiting.
-pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
+pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
     wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
     let exits = test.and_outer().flat_map(|scope| scope.incidents().exits());
@@ -80,6 +80,6 @@ pub(crate) fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
 /// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That
 /// is the case if the thread belongs to no test, if the report is already written, or if `PRINTS_LIVE` is set and the
 /// test displays its output live.
-pub(crate) fn take_panic<const PRINTS_LIVE: bool>(record: &Record) -> bool {
+pub fn take_panic<const PRINTS_LIVE: bool>(record: &Record) -> bool {
     current::test().is_some_and(|test| test.take_panic(record, PRINTS_LIVE))
 }

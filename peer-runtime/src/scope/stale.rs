@@ -15,7 +15,8 @@ static STALE: Mutex<Vec<(Weak<Handle>, String)>> = Mutex::new(Vec::new());
 
 impl Scope {
     /// Records the peers that were stopped when this scope ended but that still have a handle.
-    pub(crate) fn note_stale_handles(&self) {
+    #[doc(hidden)]
+    pub fn note_stale_handles(&self) {
         for peer in self.0.peers.held() {
             if peer.current().life.state() == PeerState::Down(Reason::ScopeEnded) {
                 let line = format!(
@@ -31,7 +32,7 @@ impl Scope {
 }
 
 /// Returns a line of text for each peer that ended with its test and still has a handle.
-pub(crate) fn stale_handles() -> Vec<String> {
+pub fn stale_handles() -> Vec<String> {
     let mut stale = STALE.lock();
     stale.retain(|(handle, _)| handle.strong_count() > 0);
     stale.iter().map(|(_, line)| line.clone()).collect()

@@ -32,11 +32,11 @@ fn scopes_of_survivors() -> Vec<Scope> {
 
 /// Returns the scopes that last until this process exits: the scopes of finished tests that have survivors, and the
 /// root scope if it has peers.
-pub(crate) fn remaining_scopes() -> Vec<Scope> {
+pub fn remaining_scopes() -> Vec<Scope> {
     scopes_of_survivors().into_iter().filter(|scope| !scope.is_test() || scope.has_ended()).collect()
 }
 
-pub(crate) fn has_survivors() -> bool {
+pub fn has_survivors() -> bool {
     !SCOPES.lock().is_empty()
 }
 
@@ -65,8 +65,8 @@ impl Process {
 }
 
 /// The unexpected exit of a peer that is not linked to a test.
-pub(crate) struct UnlinkedExit {
-    pub(crate) exit: Arc<UnexpectedExit>,
+pub struct UnlinkedExit {
+    pub exit: Arc<UnexpectedExit>,
     /// Whether the peer has outlived the test that started it. If it has not, the peer may be private to that test.
     pub(crate) is_shared: bool,
 }
@@ -74,7 +74,7 @@ pub(crate) struct UnlinkedExit {
 impl UnlinkedExit {
     /// Returns whether this exit can explain a test failure at `time`. For a peer that several tests share, the exit
     /// counts even if one test has already noticed it through a failed call. The other tests do not know about it.
-    pub(crate) fn may_explain(&self, time: Instant) -> bool {
+    pub fn may_explain(&self, time: Instant) -> bool {
         let is_seen_as_error = self.exit.plain_verdict(Instant::now()) == Verdict::Warns(Concern::SeenOnlyAsError);
         self.exit.may_explain(time) || self.is_shared && is_seen_as_error
     }
@@ -86,7 +86,8 @@ impl Scope {
     }
 
     /// Lets the linked peers that still have a handle survive this scope. Returns the names of those that are running.
-    pub(crate) fn spare_held(&self) -> Vec<Arc<str>> {
+    #[doc(hidden)]
+    pub fn spare_held(&self) -> Vec<Arc<str>> {
         let spared = if self.has_ended() { Vec::new() } else { self.0.peers.spare_held() };
         if !spared.is_empty() {
             register(self);
@@ -109,12 +110,14 @@ impl Scope {
     }
 
     /// The survivors of other tests that this test may depend on, in their current state.
-    pub(crate) fn shared_peers(&self) -> Vec<Snapshot> {
+    #[doc(hidden)]
+    pub fn shared_peers(&self) -> Vec<Snapshot> {
         self.shared().iter().map(|(_, peer)| Snapshot::of(&peer.current)).collect()
     }
 
     /// Returns what the survivors of other tests have printed since this scope began, if this test may depend on them.
-    pub(crate) fn shared_output(&self) -> Vec<Line> {
+    #[doc(hidden)]
+    pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
             let own = other.0.console.kept().into_iter().filter(|line| *line.node == *peer.current.identity.name);
@@ -127,7 +130,8 @@ impl Scope {
     }
 
     /// The exits of the peers that are not linked to this test, but that it may depend on.
-    pub(crate) fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
+    #[doc(hidden)]
+    pub fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
         let own = self.and_outer().flat_map(|scope| scope.0.peers.survivors()).filter(|peer| !peer.is_linked);
         let shared = self.shared().into_iter().map(|(other, peer)| (peer, other.has_ended()));
         let all = own.map(|peer| (peer, false)).chain(shared);
@@ -140,7 +144,8 @@ impl Scope {
 
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
     /// its peers.
-    pub(crate) fn forget_peers(&self) {
+    #[doc(hidden)]
+    pub fn forget_peers(&self) {
         self.0.peers.clear(Process::matters);
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
         // packet capture.

@@ -7,11 +7,11 @@
 mod directories;
 mod private_layout;
 mod programs;
-pub(crate) mod test_target;
+pub mod test_target;
 
+pub(crate) use directories::Profile;
 #[cfg(hosts)]
 pub(crate) use directories::is_built;
-pub(crate) use directories::workspace_root;
-pub(crate) use directories::{Profile, output_dir};
-pub(crate) use private_layout::has_name_of_test;
+pub use directories::{output_dir, workspace_root};
+pub use private_layout::has_name_of_test;
 pub(crate) use programs::{build_command, outdated, relocated};

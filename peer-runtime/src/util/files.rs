@@ -11,15 +11,15 @@ use serde::{Deserialize, Serialize};
 
 /// A file from the directory of a node on another host.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct FetchedFile {
+pub struct FetchedFile {
     /// The file's path, relative to the node's directory.
-    pub(crate) path: OsString,
-    pub(crate) size: u64,
+    pub path: OsString,
+    pub size: u64,
     /// The last bytes of the file, or the reason why it was not fetched.
-    pub(crate) content: Result<Vec<u8>, String>,
+    pub content: Result<Vec<u8>, String>,
 }
 
-pub(crate) fn is_log(path: &Path) -> bool {
+pub fn is_log(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     name.contains("log") || [".dump", ".out", ".err"].iter().any(|end| name.ends_with(end))
 }

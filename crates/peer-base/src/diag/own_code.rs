@@ -16,6 +16,8 @@ const CRATES: &[(&str, &[&str])] = &[
     ("peer_keeper", &[]),
     ("peer_node", &["api", "diag", "distribution", "node", "protocol", "term"]),
     ("peer_report", &[]),
+    ("peer_harness", &[]),
+    ("peer_faults", &[]),
     ("peer_runtime", &[]),
     ("peer_seccomp", &[]),
     ("peer_switch", &[]),

@@ -18,7 +18,7 @@ impl Drop for Polling {
 
 impl Poller {
     /// Runs `future`, and records `self` as the thread's current poller during each poll.
-    pub(crate) async fn runs<F: Future>(self, future: F) -> F::Output {
+    pub async fn runs<F: Future>(self, future: F) -> F::Output {
         let mut future = pin!(future);
         poll_fn(|cx| {
             let _polling = Polling(POLLER.replace(self));
@@ -30,13 +30,13 @@ impl Poller {
 
 /// A guard that counts an error-consuming operation as in progress until the guard is dropped.
 #[derive(Debug)]
-pub(crate) struct Consuming {
+pub struct Consuming {
     consumers: Arc<Consumers>,
     of_body: usize,
 }
 
 impl Consumers {
-    pub(crate) fn begin(self: &Arc<Self>) -> Consuming {
+    pub fn begin(self: &Arc<Self>) -> Consuming {
         let of_body = usize::from(POLLER.get() == Poller::Body);
         self.all.fetch_add(1, Ordering::AcqRel);
         self.of_body.fetch_add(of_body, Ordering::AcqRel);

@@ -22,8 +22,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Endpoint {
     /// The id of the endpoint's network, unique within this process.
-    pub(crate) network: u32,
-    pub(crate) ip: Ipv4Addr,
+    #[doc(hidden)]
+    pub network: u32,
+    #[doc(hidden)]
+    pub ip: Ipv4Addr,
 }
 
 impl Endpoint {
@@ -44,7 +46,8 @@ impl Endpoint {
     }
 
     /// The host number, which is the last byte of the IP address.
-    pub(crate) fn host(self) -> u8 {
+    #[doc(hidden)]
+    pub fn host(self) -> u8 {
         self.ip.octets()[3]
     }
 }

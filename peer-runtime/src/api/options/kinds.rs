@@ -239,7 +239,8 @@ pub enum Input {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Exec {
     pub(crate) program: PathBuf,
-    pub(crate) args: Vec<OsString>,
+    #[doc(hidden)]
+    pub args: Vec<OsString>,
 }
 
 /// Programs that start a command on another machine or in a container.

@@ -9,7 +9,8 @@ mod report;
 mod tests;
 
 pub(crate) use reader::{Found, Reader};
-pub(crate) use report::{Fate, Kind, Report};
+pub(crate) use report::Fate;
+pub use report::{Kind, Report};
 
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {

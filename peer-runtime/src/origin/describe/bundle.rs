@@ -11,7 +11,7 @@ use crate::origin::timeline::Done;
 
 impl Snapshot {
     /// Returns the peer's activities between `since` and the time of the snapshot, oldest first.
-    pub(crate) fn activities(&self, since: Instant) -> Vec<Activity> {
+    pub fn activities(&self, since: Instant) -> Vec<Activity> {
         let mut all = self.peer.history.all();
         // Drop the activities that finished after the snapshot. Those that were in flight are added from `self.calls`.
         all.retain(|activity| activity.since + activity.took <= self.at);
@@ -33,7 +33,7 @@ impl Snapshot {
     }
 
     /// Returns the information that a bundle needs to find the peer's files.
-    pub(crate) fn footprint(&self) -> Footprint {
+    pub fn footprint(&self) -> Footprint {
         Footprint::of(&self.peer, self.state())
     }
 }

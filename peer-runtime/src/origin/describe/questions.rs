@@ -15,7 +15,7 @@ use crate::os::stack_copy::ProcessCopy;
 impl Snapshot {
     /// Asks the peer where its running async functions are waiting. Returns the name and the source location of each
     /// function.
-    pub(crate) fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
+    pub fn places(&self, deadline: Deadline) -> Vec<(String, String)> {
         let may_run = !self.calls.is_empty() || self.peer.history.has_cast.load(Ordering::Relaxed);
         if !may_run || self.state() != PeerState::Running {
             return Vec::new();
@@ -26,13 +26,13 @@ impl Snapshot {
 
     /// Asks the peer whether its own code has caught the most recent panic at this source location. Returns `false` if
     /// the peer is down.
-    pub(crate) fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
+    pub fn has_caught(&self, location: &str, deadline: Deadline) -> bool {
         self.state() == PeerState::Running && backtraces::is_caught(&self.peer, location, deadline)
     }
 
     /// Asks the peer for the backtrace of the panic with this number. Returns an empty string if the peer does not
     /// answer.
-    pub(crate) fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
+    pub fn backtrace(&self, panic: u64, deadline: Deadline) -> String {
         if self.state() == PeerState::Running {
             backtraces::of_panic(&self.peer, panic, deadline)
         } else {
@@ -41,13 +41,13 @@ impl Snapshot {
     }
 
     /// Asks the peer for the stacks of its threads.
-    pub(crate) fn copied_stacks(&self, deadline: Deadline) -> Option<ProcessCopy> {
+    pub fn copied_stacks(&self, deadline: Deadline) -> Option<ProcessCopy> {
         backtraces::stacks(&self.peer, deadline)
     }
 
     /// Returns the peer's name and, if the peer runs on this machine, its process id. Returns `None` if the origin
     /// cannot interpret the peer's stacks, or if the peer is paused or not running.
-    pub(crate) fn process(&self) -> Option<(String, Option<u32>)> {
+    pub fn process(&self) -> Option<(String, Option<u32>)> {
         let is_here = self.peer.process.is_here();
         let is_known =
             if is_here { address::check_here(&self.peer, "look").is_ok() } else { self.peer.link.same_build() };
@@ -56,13 +56,13 @@ impl Snapshot {
     }
 
     /// Returns the peer's process id, if the process runs on this machine and has not exited.
-    pub(crate) fn local_pid(&self) -> Option<u32> {
+    pub fn local_pid(&self) -> Option<u32> {
         address::local_pid(&self.peer).filter(|_| !self.peer.process.has_ended())
     }
 
     /// Whether this peer is named `name`, and the process that it was running at time `at` has crashed. If that process
     /// is the peer's current one, it must have crashed by time `until`.
-    pub(crate) fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
+    pub fn crashed_between(&self, name: &str, at: Instant, until: Instant) -> bool {
         let has_crashed = || match at < self.peer.identity.since {
             true => self.peer.history.crashed_after(at),
             false => self.peer.has_crashed() && self.peer.life.unexpected.get().is_some_and(|exit| exit.at <= until),
@@ -71,26 +71,26 @@ impl Snapshot {
     }
 
     /// Returns the names of the functions whose calls were in flight at the time of the snapshot.
-    pub(crate) fn called(&self) -> impl Iterator<Item = &str> {
+    pub fn called(&self) -> impl Iterator<Item = &str> {
         self.calls.iter().map(|call| &*call.name.function)
     }
 
     /// Returns a note for the report on how tracing the process may have changed the peer's behaviour.
-    pub(crate) fn tracing_remark(&self) -> Option<String> {
+    pub fn tracing_remark(&self) -> Option<String> {
         Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
     }
 
     /// Whether the peer is waiting at a barrier for other nodes.
-    pub(crate) fn is_at_barrier(&self) -> bool {
+    pub fn is_at_barrier(&self) -> bool {
         !self.barriers.is_empty()
     }
 
     /// Returns the time at which the snapshot was taken.
-    pub(crate) fn at(&self) -> Instant {
+    pub fn at(&self) -> Instant {
         self.at
     }
 
-    pub(crate) fn id(&self) -> NodeId {
+    pub fn id(&self) -> NodeId {
         self.peer.identity.id()
     }
 }

@@ -23,7 +23,7 @@ pub(super) async fn prepare(_: &LaunchSpec, _: Option<&Listener>, _: &mut SpawnR
     Ok(ErlangPeer)
 }
 
-pub(super) fn attach(
+pub fn attach(
     _: ConnectionContext,
     _: OwnedFd,
     _: Option<OwnedFd>,

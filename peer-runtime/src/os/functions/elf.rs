@@ -21,11 +21,11 @@ unsafe extern "C" {
 
 /// A set of functions of this executable, selected by name.
 #[derive(Debug)]
-pub(crate) struct Functions(Vec<Range<usize>>);
+pub struct Functions(Vec<Range<usize>>);
 
 impl Functions {
     /// The functions whose mangled names contain one of `parts`.
-    pub(crate) fn named(parts: &'static [&'static str]) -> Self {
+    pub fn named(parts: &'static [&'static str]) -> Self {
         Self(parts.iter().filter_map(|part| Self::code_of(part)).flatten().collect())
     }
 
@@ -46,11 +46,11 @@ impl Functions {
     }
 
     /// Whether the executable is known to have at least one matching function.
-    pub(crate) fn exist(&self) -> bool {
+    pub fn exist(&self) -> bool {
         !self.0.is_empty()
     }
 
-    pub(crate) fn contain(&self, address: usize) -> bool {
+    pub fn contain(&self, address: usize) -> bool {
         self.0.iter().any(|code| code.contains(&address))
     }
 }

@@ -8,7 +8,7 @@ use crate::os::find;
 
 /// A set of functions of this executable, selected by name.
 #[derive(Debug)]
-pub(crate) struct Functions {
+pub struct Functions {
     parts: &'static [&'static str],
     exist: bool,
 }

@@ -13,7 +13,7 @@ pub(crate) const OPEN_TO_ENTER: OFlags = OFlags::PATH;
 
 /// Lists the descriptors that a process has open for writing. Each entry has the descriptor number, the file's path,
 /// and a `/proc` path that still works after the file is deleted.
-pub(crate) fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+pub fn written_files(pid: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     let written = |fd| {
         let link = Proc::Id(pid).descriptor(fd);
         // The permission bits of the link show the mode in which the file was opened.

@@ -24,7 +24,7 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 ///
 /// Every connection spends a moment in the queue of its listener, including the connection of a readiness probe. So if
 /// a queue is not empty, the server first gets its turn on a CPU, and then its listeners are read again.
-pub(crate) fn read_limits(pids: &[u32]) -> Vec<Limits> {
+pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
     let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid)).collect();
     let mut namespaces = Namespaces::new();
     let mut all: Vec<Limits> = trees.iter().map(|tree| of_tree(tree, &mut namespaces)).collect();

@@ -16,7 +16,7 @@ pub(crate) fn out_of_memory_kills() -> u64 {
 }
 
 /// Where the kernel writes core files, as core(5) describes.
-pub(crate) fn core_pattern() -> Option<String> {
+pub fn core_pattern() -> Option<String> {
     procfs::sysctl("kernel/core_pattern").ok()
 }
 

@@ -9,7 +9,7 @@ use crate::os::procfs::Proc;
 
 /// Opens the standard error of the parent process. Returns `None` if it is the same file as the standard error of this
 /// process.
-pub(crate) fn stderr_of_parent() -> Option<File> {
+pub fn stderr_of_parent() -> Option<File> {
     let parent = getppid()?;
     let path = Proc::Id(parent.as_raw_nonzero().get().unsigned_abs()).descriptor(2);
     let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata(Proc::Own.descriptor(2)).ok()?);

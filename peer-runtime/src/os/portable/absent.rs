@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 // Queries for information that callers can do without. These stubs return an empty or default value.
 
-pub(crate) fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
+pub fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
     Vec::new()
 }
 
@@ -18,7 +18,7 @@ pub(crate) fn out_of_memory_kills() -> u64 {
     0
 }
 
-pub(crate) fn core_pattern() -> Option<String> {
+pub fn core_pattern() -> Option<String> {
     None
 }
 
@@ -30,11 +30,11 @@ pub(crate) fn is_dumping_core(_: u32) -> bool {
     false
 }
 
-pub(crate) fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
+pub fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     Vec::new()
 }
 
-pub(crate) fn stderr_of_parent() -> Option<std::fs::File> {
+pub fn stderr_of_parent() -> Option<std::fs::File> {
     None
 }
 

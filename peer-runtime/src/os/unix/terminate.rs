@@ -11,7 +11,7 @@ static PROCESS: AtomicU32 = AtomicU32::new(0);
 
 /// Installs a handler for each of `signals` that still has its default action. The handler writes the signal number to
 /// `writer` as one byte.
-pub(crate) fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
+pub fn defer_signals(signals: &[rustix::process::Signal], writer: UnixStream) {
     SOCKET.store(writer.into_raw_fd(), Ordering::SeqCst);
     PROCESS.store(std::process::id(), Ordering::SeqCst);
     for signal in signals.iter().map(|signal| signal.as_raw()).filter(|signal| handler(*signal) == libc::SIG_DFL) {
@@ -48,7 +48,7 @@ extern "C" fn caught(signal: c_int) {
 
 /// Raises `signal` with its default action, which normally kills this process. The function returns only if the thread
 /// blocks the signal, or if this process is pid 1 of a container.
-pub(crate) fn die_of(signal: c_int) {
+pub fn die_of(signal: c_int) {
     // SAFETY: both calls take any signal, and are async-signal-safe.
     unsafe {
         libc::signal(signal, libc::SIG_DFL);

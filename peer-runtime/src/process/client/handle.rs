@@ -49,9 +49,9 @@ pub(crate) trait ProcessKeeper: fmt::Debug + Send + Sync {
 }
 
 #[derive(Debug)]
-pub(crate) struct Process {
+pub struct Process {
     tag: ProcessTag,
-    pub(crate) pid: u32,
+    pub pid: u32,
     keeper: Arc<dyn ProcessKeeper>,
     /// Whether the origin has asked the keeper to kill this process.
     is_to_end: AtomicBool,
@@ -230,11 +230,11 @@ impl Process {
     }
 
     /// Whether the origin has asked the keeper to kill this process.
-    pub(crate) fn is_to_end(&self) -> bool {
+    pub fn is_to_end(&self) -> bool {
         self.is_to_end.load(Ordering::Acquire)
     }
 
-    pub(crate) async fn ended(&self) -> Reason {
+    pub async fn ended(&self) -> Reason {
         let exit = self.exit.subscribe().wait_for(Option::is_some).await.ok().and_then(|exit| exit.clone());
         exit.unwrap_or(Reason::ConnectionClosed)
     }
@@ -254,7 +254,7 @@ impl Process {
         gone.unwrap_or_default()
     }
 
-    pub(crate) fn kill(&self) {
+    pub fn kill(&self) {
         self.is_to_end.store(true, Ordering::Release);
         self.keeper.request(self.tag, ProcessRequest::Kill);
     }

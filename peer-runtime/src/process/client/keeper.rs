@@ -39,14 +39,14 @@ static RUNNER: OnceLock<u32> = OnceLock::new();
 
 /// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper kills this process
 /// when that runner ends. This function runs before `main`.
-pub(crate) fn run_by(parent: u32) {
+pub fn run_by(parent: u32) {
     if RUNNERS.contains(&&*processes::name(parent)) {
         let _ = RUNNER.set(parent); // Cannot fail, because this function is called only once.
     }
 }
 
 /// The test runner that started this test executable, if it is known.
-pub(crate) fn runner() -> Option<u32> {
+pub fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
 
@@ -55,7 +55,7 @@ static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
 /// ended the parent test runner.
-pub(crate) fn interrupted() {
+pub fn interrupted() {
     INTERRUPTED.store(true, Ordering::SeqCst);
     let current = CURRENT.lock().clone();
     if let Some(keeper) = current {
@@ -284,7 +284,7 @@ impl Keeper {
 /// containers, process 1 does not reap orphans.
 ///
 /// This is the last step of a clean exit of this process. Peer events that happen afterwards are not reported.
-pub(crate) extern "C" fn end_keeper() {
+pub extern "C" fn end_keeper() {
     // Use `try_lock`, because in a forked child these mutexes may stay locked forever.
     let current = CURRENT.try_lock().and_then(|current| current.clone());
     let Some(keeper) = current else { return };

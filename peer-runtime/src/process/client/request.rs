@@ -23,7 +23,7 @@ const BUSY_AGAIN: [Duration; 2] = [Duration::from_millis(1), Duration::from_mill
 
 /// The standard input of a new process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stdin {
+pub enum Stdin {
     /// A pipe to which the origin writes.
     Pipe,
     /// A socket on which the process also sends replies.
@@ -34,7 +34,7 @@ pub(crate) enum Stdin {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Output {
+pub enum Output {
     /// Two pipes. A node sends frames on the first one, and console output on the second one.
     Separate,
     /// One pipe for both standard output and standard error, which preserves the order of the output.
@@ -44,17 +44,17 @@ pub(crate) enum Output {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct SpawnRequest {
-    pub(crate) program: PathBuf,
-    pub(crate) arg0: Option<OsString>,
-    pub(crate) args: Vec<OsString>,
-    pub(crate) env: Vec<(OsString, EnvValue)>,
-    pub(crate) current_dir: Option<PathBuf>,
-    pub(crate) stdin: Stdin,
-    pub(crate) output: Output,
+pub struct SpawnRequest {
+    pub program: PathBuf,
+    pub arg0: Option<OsString>,
+    pub args: Vec<OsString>,
+    pub env: Vec<(OsString, EnvValue)>,
+    pub current_dir: Option<PathBuf>,
+    pub stdin: Stdin,
+    pub output: Output,
     /// The paths of the namespaces that the process joins.
-    pub(crate) namespaces: Vec<String>,
-    pub(crate) intercept: Option<Vec<u8>>,
+    pub namespaces: Vec<String>,
+    pub intercept: Option<Vec<u8>>,
 }
 
 impl SpawnRequest {

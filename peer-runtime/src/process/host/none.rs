@@ -44,10 +44,10 @@ impl HostConnection {
 /// The stand-in for the record that a peer uses another host. The enum has no variants, because this build supports no
 /// other hosts.
 #[derive(Debug)]
-pub(crate) enum HostLease {}
+pub enum HostLease {}
 
 impl HostLease {
-    pub(crate) async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
+    pub async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
         match *self {}
     }
 
@@ -90,6 +90,6 @@ pub(crate) async fn spawn_beside(_: &Arc<StartOptions>, request: SpawnRequest) -
     client::spawn(request, None).await
 }
 
-pub(crate) extern "C" fn leave_all() {}
+pub extern "C" fn leave_all() {}
 
 pub(crate) fn serve_if_asked(_: &[OsString]) {}

@@ -16,5 +16,6 @@ mod trunk;
 mod upload;
 
 pub(crate) use connection::HostConnection;
-pub(crate) use registry::{HostLease, connect, leave_all, spawn_beside};
+pub use registry::leave_all;
+pub(crate) use registry::{HostLease, connect, spawn_beside};
 pub(crate) use relay::serve_if_asked;

@@ -15,7 +15,7 @@ use crate::api::options::{Host, Launcher, StartOptions, hosts};
 use crate::api::peer_ip;
 
 /// The environment variable that lists the hosts, such as `ssh:db1,db2`.
-pub(crate) const PLACEMENT: &str = "PEER_PLACEMENT";
+pub const PLACEMENT: &str = "PEER_PLACEMENT";
 
 /// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as in a shell.
 const ARGS: &str = "PEER_PLACEMENT_ARGS";
@@ -46,13 +46,13 @@ fn spread(hosts: Vec<Host>) -> Vec<Host> {
 }
 
 /// Returns the reason why the placement variables are invalid, or `None` if they are valid.
-pub(crate) fn problem() -> Option<&'static str> {
+pub fn problem() -> Option<&'static str> {
     HOSTS.as_ref().err().map(|problem| &**problem)
 }
 
 /// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
 /// hosts together count as one.
-pub(crate) fn machines() -> u32 {
+pub fn machines() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
     let hosts = HOSTS.as_deref().unwrap_or_default();
     for (at, host) in hosts.iter().enumerate() {

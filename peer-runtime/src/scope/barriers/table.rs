@@ -46,7 +46,7 @@ pub(super) struct Waiting {
 pub(super) struct Wait {
     pub(super) who: Who,
     pub(super) name: String,
-    pub(super) time: Duration,
+    pub time: Duration,
 }
 
 /// Times out a wait. Dropping the timer cancels it.

@@ -9,11 +9,11 @@ use crate::scope::progress::Progress;
 
 /// A file of the bundle that reproduces a failure when an environment variable names it.
 #[derive(Clone, Copy)]
-pub(crate) struct Replayable {
-    pub(crate) variable: &'static str,
-    pub(crate) file: &'static str,
+pub struct Replayable {
+    pub variable: &'static str,
+    pub file: &'static str,
     /// The seed of the search that found the failure.
-    pub(crate) seed: u64,
+    pub seed: u64,
 }
 
 #[derive(Default)]
@@ -25,25 +25,30 @@ pub(super) struct Explorations {
 
 impl Scope {
     /// Counts one more exploration. Returns how many had begun before it.
-    pub(crate) fn count_exploration(&self) -> usize {
+    #[doc(hidden)]
+    pub fn count_exploration(&self) -> usize {
         self.0.explorations.begun.fetch_add(1, Ordering::Relaxed)
     }
 
-    pub(crate) fn progress(&self) -> &Progress {
+    #[doc(hidden)]
+    pub fn progress(&self) -> &Progress {
         &self.0.explorations.progress
     }
 
     /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports contain.
-    pub(crate) fn record_exploration(&self, text: String) {
+    #[doc(hidden)]
+    pub fn record_exploration(&self, text: String) {
         self.progress().announce(text.clone());
         self.comment(text);
     }
 
-    pub(crate) fn set_replayable(&self, replayable: Replayable) {
+    #[doc(hidden)]
+    pub fn set_replayable(&self, replayable: Replayable) {
         *self.0.explorations.replayable.lock() = Some(replayable);
     }
 
-    pub(crate) fn replayable(&self) -> Option<Replayable> {
+    #[doc(hidden)]
+    pub fn replayable(&self) -> Option<Replayable> {
         *self.0.explorations.replayable.lock()
     }
 }

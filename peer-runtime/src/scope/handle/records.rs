@@ -12,7 +12,7 @@ use peer_report::facts::timeline::BandSpan;
 
 use super::Scope;
 use crate::diag::fault_band::FaultBand;
-use crate::origin::Snapshot;
+use crate::origin::{Peer, Snapshot};
 use crate::scope::panics::Panics;
 use crate::util::bounded_log::BoundedLog;
 
@@ -22,7 +22,7 @@ const COMMENTS: usize = 1 << 20;
 const BANDS: usize = 2_000;
 
 /// The name and the content of a file for the bundle, which is the set of diagnostic files that a failed test leaves.
-pub(crate) type Attachment = (String, Arc<[u8]>);
+pub type Attachment = (String, Arc<[u8]>);
 
 /// What a scope records only for the report of its test.
 pub(super) struct Records {
@@ -45,7 +45,8 @@ impl Records {
 
 impl Scope {
     /// Every peer that was started in the scope, in its current state.
-    pub(crate) fn peers(&self) -> Vec<Snapshot> {
+    #[doc(hidden)]
+    pub fn peers(&self) -> Vec<Snapshot> {
         // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers
         // first and then the peers, so the reverse order could deadlock.
         let with_waits = |peer: Snapshot| {
@@ -55,30 +56,42 @@ impl Scope {
         self.0.peers.snapshots().into_iter().map(with_waits).collect()
     }
 
+    /// The handles of all peers that were started in the scope.
+    #[doc(hidden)]
+    pub fn handles(&self) -> Vec<Peer> {
+        self.0.peers.all()
+    }
+
     /// The labels of the peers that were started in the scope.
-    pub(crate) fn labels(&self) -> Labels {
+    #[doc(hidden)]
+    pub fn labels(&self) -> Labels {
         Labels::new(self.0.names.all())
     }
 
     /// When the scope began.
-    pub(crate) fn since(&self) -> Instant {
+    #[doc(hidden)]
+    pub fn since(&self) -> Instant {
         self.0.console.since()
     }
 
-    pub(crate) fn panics(&self) -> &Panics {
+    #[doc(hidden)]
+    pub fn panics(&self) -> &Panics {
         &self.0.records.panics
     }
 
-    pub(crate) fn directory(&self) -> Option<PathBuf> {
+    #[doc(hidden)]
+    pub fn directory(&self) -> Option<PathBuf> {
         self.0.resources.priv_dir.made()
     }
 
-    pub(crate) fn comment(&self, text: String) {
+    #[doc(hidden)]
+    pub fn comment(&self, text: String) {
         let bytes = size_of::<String>() + text.len();
         self.0.records.comments.lock().push(text, bytes);
     }
 
-    pub(crate) fn comments(&self) -> Vec<String> {
+    #[doc(hidden)]
+    pub fn comments(&self) -> Vec<String> {
         let (mut comments, dropped) = self.0.records.comments.lock().take();
         if dropped > 0 {
             comments.insert(0, format!("({dropped} earlier comments were dropped)"));
@@ -86,12 +99,14 @@ impl Scope {
         comments
     }
 
-    pub(crate) fn add_band(&self, band: &FaultBand) {
+    #[doc(hidden)]
+    pub fn add_band(&self, band: &FaultBand) {
         self.0.records.bands.lock().push(band.clone(), 1);
     }
 
     /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
-    pub(crate) fn bands(&self) -> Vec<BandSpan> {
+    #[doc(hidden)]
+    pub fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.and_outer() {
             spans.extend(scope.0.records.bands.lock().iter().filter_map(|band| band.span(self.since())));
@@ -101,13 +116,15 @@ impl Scope {
     }
 
     /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of this name.
-    pub(crate) fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
+    #[doc(hidden)]
+    pub fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
         let mut attachments = self.0.records.attachments.lock();
         attachments.retain(|(earlier, _)| earlier != name);
         attachments.push((name.to_owned(), content.into().into()));
     }
 
-    pub(crate) fn attachments(&self) -> Vec<Attachment> {
+    #[doc(hidden)]
+    pub fn attachments(&self) -> Vec<Attachment> {
         self.0.records.attachments.lock().clone()
     }
 
@@ -119,7 +136,8 @@ impl Scope {
 
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
     /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
-    pub(crate) fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
+    #[doc(hidden)]
+    pub fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.records.panics.take(last));
         // The sort is stable, so lines with the same timestamp keep their order.

@@ -119,7 +119,7 @@ pub(crate) fn is_built(program: &Path) -> bool {
 
 /// Returns the user's target directory, which may not exist yet. Returns `None` if this executable is not inside a
 /// cargo directory.
-pub(crate) fn output_dir() -> Option<&'static Path> {
+pub fn output_dir() -> Option<&'static Path> {
     static FOUND: LazyLock<Option<PathBuf>> = LazyLock::new(|| {
         let target = Profile(&OWN.as_ref()?.output).root()?;
         // Do not use an extracted archive, since nextest removes it after the run.
@@ -133,7 +133,7 @@ pub(crate) fn output_dir() -> Option<&'static Path> {
 }
 
 /// The root of the workspace that is being tested, if cargo or nextest runs this process.
-pub(crate) fn workspace_root() -> Option<PathBuf> {
+pub fn workspace_root() -> Option<PathBuf> {
     path_in("NEXTEST_WORKSPACE_ROOT").or_else(|| {
         let package = path_in("CARGO_MANIFEST_DIR")?;
         Some(package.ancestors().find(|folder| folder.join("Cargo.lock").exists()).unwrap_or(&package).to_owned())

@@ -37,7 +37,7 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
 }
 
 /// Whether this executable has a file name that cargo gives to test targets.
-pub(crate) fn has_name_of_test() -> bool {
+pub fn has_name_of_test() -> bool {
     hash_of_test(&name::own_path()).is_some()
 }
 

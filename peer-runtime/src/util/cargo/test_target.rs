@@ -17,7 +17,7 @@ const METADATA_LIMIT: Duration = Duration::from_secs(10);
 
 /// How this executable was built.
 #[derive(Debug, PartialEq)]
-pub(crate) enum Built {
+pub enum Built {
     /// It is a test target of the package that cargo or nextest is testing.
     AsTest(Build),
     /// It is another target. Either `cargo run` started it, or it has inherited the variables of another test.
@@ -28,16 +28,16 @@ pub(crate) enum Built {
 
 /// What selects a test executable on the command line of cargo.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Build {
-    pub(crate) package: String,
+pub struct Build {
+    pub package: String,
     /// The flags for the executable's target, platform and features.
-    pub(crate) flags: Vec<String>,
+    pub flags: Vec<String>,
     /// The name of the profile directory, such as `debug`.
-    pub(crate) profile: String,
+    pub profile: String,
 }
 
 /// Returns `None` if neither cargo nor nextest runs this process.
-pub(crate) fn own() -> Option<&'static Built> {
+pub fn own() -> Option<&'static Built> {
     static OWN: LazyLock<Option<Built>> = LazyLock::new(|| Some(find(setting::text("CARGO_PKG_NAME")?)));
     OWN.as_ref()
 }

@@ -11,7 +11,7 @@ const LONGEST: usize = 300;
 const PANICKING: &str = "core/src/panicking.rs";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Kind {
+pub enum Kind {
     /// A panic in Rust.
     Panic,
     /// An exception, or a panic in Go.
@@ -35,13 +35,13 @@ pub(crate) enum Fate {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Report {
-    pub(crate) kind: Kind,
+pub struct Report {
+    pub kind: Kind,
     pub(crate) fate: Fate,
     /// The `file:line:column` of a Rust panic.
-    pub(crate) location: Option<String>,
+    pub location: Option<String>,
     /// One line, which is empty until the process has printed it.
-    pub(crate) message: String,
+    pub message: String,
 }
 
 impl Report {
@@ -74,7 +74,7 @@ impl Report {
     }
 
     /// A key that is equal for repetitions of one report, even if they differ in numbers such as ports or addresses.
-    pub(crate) fn site(&self) -> String {
+    pub fn site(&self) -> String {
         self.location.clone().unwrap_or_else(|| self.message.replace(|c: char| c.is_ascii_digit(), ""))
     }
 }

@@ -103,7 +103,7 @@ pub(crate) async fn spawn_beside(options: &Arc<StartOptions>, request: SpawnRequ
 
 /// Closes all connections cleanly, which makes the relays remove their directories. Waits a limited time for the
 /// launchers to exit. Runs when this process exits.
-pub(crate) extern "C" fn leave_all() {
+pub extern "C" fn leave_all() {
     // Do nothing in a forked child, because the connections belong to its parent.
     if OWNER.load(Ordering::Relaxed) != std::process::id() {
         return;

@@ -1,0 +1,91 @@
+//! Creates the disk that a peer's options ask for, and starts processes on it.
+
+mod reporter;
+
+use std::any::Any;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use peer_base::diag::node_id::NodeId;
+use peer_node::diag::error::{Error, ErrorKind, Operation};
+use peer_report::facts::disk::loss::PowerLoss;
+use peer_runtime::api::options::StartOptions;
+use peer_runtime::api::owner::Owner;
+use peer_runtime::faults::device::{Answer, Attach, Change, Device};
+use peer_runtime::origin::Peer;
+use peer_runtime::process::client::{SpawnRequest, Spawned};
+
+use self::reporter::Reporter;
+
+struct Simulated(peer_disk::Device);
+
+pub(crate) fn create(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
+    if !peer_base::os::IS_LINUX_BACKEND {
+        return Err(Error::option("disk", true, "it needs Linux with the GNU C library"));
+    }
+    let (directory, mut reporter) = (options.current_dir.clone().unwrap_or_default(), Reporter::new(peer, owner));
+    let observer = Box::new(move |event| reporter.report(event));
+    let device = peer_disk::Device::new(&directory, options.fillable, options.incremental_syncs, observer);
+    Ok(Arc::new(Simulated(device.map_err(not_started)?)))
+}
+
+/// Returns the disk of `peer`, or the error for an `operation` that needs one.
+pub(crate) fn device(peer: &Peer, operation: &str) -> Result<peer_disk::Device, Error> {
+    let disk = peer.disk();
+    let device: &dyn Any = disk.device(operation)?;
+    Ok(device.downcast_ref::<Simulated>().expect("this module creates all disks").0.clone())
+}
+
+impl Device for Simulated {
+    fn before_spawn<'a>(&'a self, request: &'a mut SpawnRequest) -> Answer<'a, Result<Attach, Error>> {
+        Box::pin(async {
+            let (inbox, device) = (self.0.before_spawn().await.map_err(not_started)?, self.0.clone());
+            request.intercept = Some(inbox.request.clone());
+            let attach = move |spawned: &Spawned| {
+                device.after_spawn(inbox).inspect_err(|_| spawned.process.kill()).map_err(not_started)
+            };
+            Ok(Box::new(attach) as Attach)
+        })
+    }
+
+    fn before_stop(&self, is_final: bool) {
+        self.0.before_stop(is_final);
+    }
+
+    fn after_end(&self) -> Answer<'_, ()> {
+        Box::pin(self.0.after_end())
+    }
+
+    fn stall_flag(&self) -> Arc<AtomicBool> {
+        self.0.stall_flag()
+    }
+
+    fn change(&self, change: Change) -> Answer<'_, io::Result<()>> {
+        match change {
+            Change::Inject(fault) => Box::pin(self.0.inject(fault)),
+            Change::Tear(seed) => Box::pin(self.0.tear(seed)),
+            Change::Fill => Box::pin(self.0.fill()),
+            Change::Heal => Box::pin(self.0.heal()),
+            Change::HealIo => Box::pin(self.0.heal_io()),
+            Change::Sync => Box::pin(self.0.sync()),
+        }
+    }
+
+    fn held(&self, completes: bool) -> Answer<'_, Option<PathBuf>> {
+        if completes { Box::pin(self.0.step()) } else { Box::pin(self.0.held()) }
+    }
+
+    fn cut_power(&self) {
+        self.0.cut_power();
+    }
+
+    fn lose_power(&self, tear: Option<u64>) -> Answer<'_, io::Result<PowerLoss>> {
+        Box::pin(self.0.lose_power(tear))
+    }
+}
+
+fn not_started(error: io::Error) -> Error {
+    Error::new(ErrorKind::Io, Operation::Start, format!("cannot set up its `disk`: {error}"))
+}

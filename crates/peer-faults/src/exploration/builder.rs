@@ -1,0 +1,256 @@
+//! The exploration that a test configures and runs.
+
+use std::io;
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::setting;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::diag::failure::{Failure, Result};
+use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::origin::Peer;
+use peer_runtime::scope;
+use peer_runtime::scope::Scope;
+use rand::Rng;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::acks::{self, Acks};
+use super::checker::{Check, Checked, Checker};
+use super::coverage::Coverage;
+use super::finding::{error, io_error, unused_state};
+use super::original::{Hidden, Original};
+use super::recording::{OPERATION, Session};
+use super::saved::SavedState;
+use super::search::{Search, Settings};
+use super::state::CrashState;
+
+// With these defaults, an exploration that finds a hang usually ends within the default time limit of a test.
+const BUDGET: Duration = Duration::from_secs(20);
+const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
+const STATES_PER_SYNC: usize = 32;
+const MOST_STATES_PER_SYNC: usize = 10_000;
+
+/// Runs a workload once, and then checks that the store recovers from a power loss at each of its syncs. Needs the
+/// feature `faults`.
+///
+/// Each sync gives several [crash states](CrashState): the disk has lost all of the unsynced changes, none of them, or
+/// a part. The end of the workload gives such states, too.
+///
+/// | variable | effect |
+/// |---|---|
+/// | `PEER_SEED=7` | chooses the same states again, if the workload writes the same data |
+/// | `PEER_CRASH_STATE=crash-state.bin` | skips the workload, and checks only the state from a bundle |
+///
+/// ```no_run
+/// use peer::exploration::Exploration;
+/// use peer::prelude::*;
+/// # #[remote] fn put(key: u64) {}
+/// # #[remote] fn keys() -> Vec<u64> { Vec::new() }
+///
+/// #[peer_test(nodes = 1, disks)]
+/// async fn commits_survive(nodes: Nodes) -> peer::Result {
+///     Exploration::new(&nodes[0])
+///         .run(
+///             async |acks| {
+///                 for key in 0..20 {
+///                     nodes[0].call(put, (key,)).await?;
+///                     acks.record(key);
+///                 }
+///                 Ok(())
+///             },
+///             async |state| {
+///                 let stored = state.start().await?.call(keys, ()).await?;
+///                 assert!(stored.starts_with(state.acknowledged()));
+///                 Ok(())
+///             },
+///         )
+///         .await?;
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+#[derive(Debug)]
+#[must_use = "an exploration does nothing until `run` is awaited"]
+pub struct Exploration {
+    node: Peer,
+    settings: Settings,
+    check_timeout: Duration,
+}
+
+impl Exploration {
+    /// Creates an exploration of a node that has the option [`disk`](peer_runtime::StartOptions::disk). The syncs that the
+    /// node makes before [`run`](Self::run) are not explored.
+    pub fn new(node: &Peer) -> Self {
+        let (seed, cores) = (UnwrapErr(SysRng).next_u32().into(), std::thread::available_parallelism());
+        let parallel = cores.map_or(1, usize::from);
+        let settings = Settings { seed, budget: BUDGET, states_per_sync: STATES_PER_SYNC, parallel };
+        Self { node: node.clone(), settings, check_timeout: CHECK_TIMEOUT }
+    }
+
+    /// Sets for how long new checks begin. The default is 20 s. The remaining states are skipped and counted.
+    ///
+    /// The workload takes additional time. So does shrinking: up to half of the budget, or 10 s if that is more. Leave
+    /// room for both in the `timetrap`.
+    pub fn budget(mut self, budget: Duration) -> Self {
+        self.settings.budget = budget;
+        self
+    }
+
+    /// Sets how long one check may take before it counts as a hang. The default is 10 s. `PEER_TIMETRAP_FACTOR`
+    /// multiplies it.
+    pub fn check_timeout(self, check_timeout: Duration) -> Self {
+        Self { check_timeout, ..self }
+    }
+
+    /// Sets the maximum number of crash states for each sync, from 1 to 10,000. The default is 32. With 1, each state
+    /// has lost all unsynced changes, as after a plain [`power_off`](Peer::power_off).
+    pub fn states_per_sync(mut self, states: usize) -> Self {
+        self.settings.states_per_sync = states;
+        self
+    }
+
+    /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an upper limit.
+    ///
+    /// With 1, [`CrashState::start`] makes the path of the node's directory lead to the state. A store that saves
+    /// absolute paths in its files needs that.
+    pub fn parallel(mut self, checks: usize) -> Self {
+        self.settings.parallel = checks;
+        self
+    }
+
+    /// Sets the seed that chooses the torn states, which is random by default. `PEER_SEED` overrides it.
+    pub fn seed(mut self, seed: u64) -> Self {
+        self.settings.seed = seed;
+        self
+    }
+
+    /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints how many states were checked.
+    ///
+    /// The checks run concurrently on the calling task, so they should not block its thread. The peers, ports and files
+    /// of a check end with it. Only the peers of the reported failure run until the test ends, for its report.
+    ///
+    /// # Errors
+    /// - A recovery failed: the check returned an error, panicked or exceeded its time-out, or one of its peers crashed
+    ///   or panicked. The error names the sync and the lost pages, and the test's bundle gets the state.
+    /// - The workload failed, its node crashed, or it made no sync in the node's directory.
+    /// - The check did not use its state, or the budget allowed no check of any sync.
+    /// - `is_bad_option` if the node has no disk, or if a setting or a variable is invalid.
+    #[track_caller]
+    pub fn run<T: Serialize + DeserializeOwned>(
+        self,
+        workload: impl AsyncFnOnce(Acks<T>) -> Result,
+        check: impl AsyncFn(CrashState<T>) -> Result,
+    ) -> impl Future<Output = Result<Coverage>> {
+        let caller = Location::caller();
+        let failure = move |error: Error| Failure::from(error).located(caller);
+        async move {
+            let typed = &check;
+            let check: Check<'_> = Box::new(move |site, log| {
+                let state = CrashState { acknowledged: acks::decode(log)?, site };
+                Ok(Box::pin(async move { typed(state).await }))
+            });
+            let (run, replayed) = self.prepare().map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
+            let coverage = if let Some(saved) = replayed {
+                run.replay(saved, check).await
+            } else {
+                let session = Session::begin(&run.test, &run.node).await.map_err(failure)?;
+                workload(Acks::new(session.log.clone())).await?;
+                run.explore(session, check).await
+            };
+            run.test.progress().finish();
+            coverage.inspect(|coverage| run.test.record_exploration(coverage.to_string())).map_err(failure)
+        }
+    }
+
+    /// Applies the environment variables, and validates the settings.
+    fn prepare(self) -> Result<(Run, Option<SavedState>), String> {
+        let Self { node, mut settings, check_timeout } = self;
+        let test = scope::scope().ok_or("this thread does not belong to a test")?;
+        if !(1..=MOST_STATES_PER_SYNC).contains(&settings.states_per_sync) {
+            return Err(format!("`states_per_sync` must be between 1 and {MOST_STATES_PER_SYNC}"));
+        }
+        if settings.parallel == 0 || check_timeout.is_zero() {
+            return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
+        }
+        settings.seed = setting::seed()?.unwrap_or(settings.seed);
+        let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))?;
+        settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
+        let timeout = setting::scaled(check_timeout)?;
+        let ordinal = test.count_exploration();
+        let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
+        Ok((Run { test, node, settings, timeout, ordinal }, replayed))
+    }
+}
+
+/// An exploration that has begun.
+struct Run {
+    test: Scope,
+    node: Peer,
+    settings: Settings,
+    timeout: Duration,
+    ordinal: usize,
+}
+
+impl Run {
+    async fn explore(&self, session: Session<'_>, check: Check<'_>) -> Result<Coverage, Error> {
+        let (recording, log) = session.finish().await?;
+        if log.is_empty() {
+            self.test.incidents().raise(Doubt::NothingAcknowledged);
+        }
+        let (checker, mut hidden) = self.checker(check)?;
+        let coverage = Search { checker, recording, log, ordinal: self.ordinal, settings: self.settings }.run().await;
+        let restored = hidden.restore();
+        let excused = crate::disk::device(&self.node, OPERATION)?.excuse_move().await;
+        let coverage = conclude(coverage, restored)?;
+        excused.map(|()| coverage).map_err(io_error("move the node's directory back"))
+    }
+
+    async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
+        self.node.current().kill(OPERATION).await;
+        let (checker, mut hidden) = self.checker(check)?;
+        let coverage = Self::check_saved(saved, checker).await;
+        conclude(coverage, hidden.restore())
+    }
+
+    async fn check_saved(saved: SavedState, checker: Checker<'_>) -> Result<Coverage, Error> {
+        let mut finding = match checker.apart(saved.disk.clone(), &saved.log).await? {
+            Checked::Passed => return Ok(Coverage { planned: 1, ran: 1, ..Coverage::default() }),
+            Checked::Unused => return Err(unused_state()),
+            Checked::Failed(finding) => finding,
+        };
+        if let Ok(Checked::Failed(again)) = checker.in_test(saved.disk, &saved.log).await {
+            finding.update(again);
+        }
+        Err(finding.report(&saved.description, &["this run replayed a saved state".into()]))
+    }
+
+    fn checker<'a>(&self, check: Check<'a>) -> Result<(Checker<'a>, Hidden), Error> {
+        let original = Original::new(self.node.options(), &self.node.priv_dir()?, self.settings.parallel == 1)
+            .map_err(io_error("find the node's directory"))?;
+        let hidden = original.hide().map_err(io_error("move the node's directory aside"))?;
+        Ok((
+            Checker {
+                test: self.test.clone(),
+                original: Arc::new(original),
+                check,
+                timeout: self.timeout,
+                passed_on: Default::default(),
+                has_used_a_state: Default::default(),
+            },
+            hidden,
+        ))
+    }
+}
+
+/// Combines the result of the checks with that of restoring the node's directory, so that neither error hides the other.
+fn conclude(checked: Result<Coverage, Error>, restored: io::Result<()>) -> Result<Coverage, Error> {
+    match (checked, restored) {
+        (checked, Ok(())) => checked,
+        (Ok(_), Err(why)) => Err(io_error("move the node's directory back")(why)),
+        (Err(error), Err(why)) => Err(error.hint(format!("the node's directory was not moved back: {why}"))),
+    }
+}

@@ -1,0 +1,96 @@
+//! The file in which a bundle keeps a crash state for a replay: one line of text, and a postcard value.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use peer_base::util::setting;
+use peer_disk::crash::DiskState;
+use serde::{Deserialize, Serialize};
+
+pub(super) const FILE: &str = "crash-state.bin";
+pub(super) const VARIABLE: &str = "PEER_CRASH_STATE";
+const MAGIC: &str = "peer crash state ";
+const VERSION: &str = "1\n";
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct SavedState {
+    pub(super) test: String,
+    /// How many explorations the test had begun before this one.
+    pub(super) ordinal: usize,
+    /// The sync and the losses, as the report has described them.
+    pub(super) description: String,
+    /// The log of acknowledgements.
+    pub(super) log: Vec<u8>,
+    pub(super) disk: DiskState,
+}
+
+impl SavedState {
+    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
+        postcard::to_io(self, [MAGIC, VERSION].concat().into_bytes()).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
+        let bytes = bytes.strip_prefix(MAGIC.as_bytes()).ok_or(format!("it is not the `{FILE}` of a bundle"))?;
+        let bytes = bytes.strip_prefix(VERSION.as_bytes()).ok_or("this release of `peer` reads only version 1")?;
+        match postcard::take_from_bytes::<Self>(bytes) {
+            Ok((saved, [])) if saved.disk.is_tree() => Ok(saved),
+            _ => Err("the file is damaged or incomplete".to_owned()),
+        }
+    }
+
+    /// Reads the state that the environment asks the test `test` to replay.
+    pub(super) fn requested(test: &str) -> Result<Option<Self>, String> {
+        let Some(path) = setting::file(VARIABLE, FILE) else { return Ok(None) };
+        let saved = read(&path).map_err(|error| error.to_string()).and_then(|bytes| Self::decode(&bytes));
+        let saved = saved.and_then(|saved| match saved.test == test {
+            true => Ok(Some(saved)),
+            false => Err(format!("it belongs to the test `{}`; run only that test", saved.test)),
+        });
+        saved.map_err(|why| format!("cannot replay `{}`, which {VARIABLE} names: {why}", path.display()))
+    }
+}
+
+/// Reads only the start of a file that has another format.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    let (mut file, mut bytes) = (File::open(path)?, Vec::new());
+    (&file).take(MAGIC.len() as u64).read_to_end(&mut bytes)?;
+    if bytes == MAGIC.as_bytes() {
+        file.read_to_end(&mut bytes)?;
+    }
+    Ok(bytes)
+}
+
+/// A file in format version 1. Later releases must still be able to read it.
+#[cfg(test)]
+pub(crate) fn pinned() -> Vec<u8> {
+    let head = b"peer crash state 1\n\x01t\x00\x04sync\x05\x01\x00\x00\x00\x07\x03\
+        \x01\x00\x02ab\x01\xc0\x03\x00\x00\x00\x00\x00\x00\
+        \x01\x00\x02ln\x02\x00\x02ab\x00\x00\x00\x00\x00\x00\x00\
+        \x01\x00\x04ab/f\x00\x80\x03\x00\x00\x00\x02\x00\x01\x00\x80\x20hi";
+    [&head[..], &[0; 4094]].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_1_is_read_and_written() {
+        let (saved, root) = (SavedState::decode(&pinned()).unwrap(), peer_runtime::priv_dir().unwrap().join("pinned"));
+        std::fs::create_dir(&root).unwrap();
+        saved.disk.write(&root).unwrap();
+        assert_eq!(std::fs::read(root.join("ln/f")).unwrap(), b"hi");
+        assert_eq!(super::super::acks::decode::<u8>(&saved.log).unwrap(), [7]);
+        assert_eq!(saved.encode().unwrap(), pinned());
+    }
+
+    #[test]
+    fn damage_and_paths_that_could_leave_the_directory_are_refused() {
+        let at = pinned().windows(4).position(|bytes| bytes == b"ab/f").unwrap();
+        for path in [b"../f", b"/a/f", b"ln/f", b"xy/f", b"ab/."] {
+            assert!(SavedState::decode(&[&pinned()[..at], path, &pinned()[at + 4..]].concat()).is_err(), "{path:?}");
+        }
+        assert!((0..200).all(|length| SavedState::decode(&pinned()[..length]).is_err()));
+    }
+}

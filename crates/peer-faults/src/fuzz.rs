@@ -1,0 +1,31 @@
+//! The fuzz targets for the decoders of faults. They follow the rules of the module `fuzz` of `peer-runtime`.
+
+mod files;
+mod packets;
+#[cfg(test)]
+#[path = "../../../fuzz/bounded.rs"]
+mod tests;
+
+pub use files::{crash_states, histories, schedules};
+pub use packets::packets;
+
+/// A fuzz target. It returns whether the decoder accepted anything.
+pub type Target = fn(&[u8]) -> bool;
+
+/// The fuzz targets, by the names of their binaries.
+pub const TARGETS: &[(&str, Target)] =
+    &[("crash_states", crash_states), ("histories", histories), ("packets", packets), ("schedules", schedules)];
+
+#[cfg(test)]
+mod seeds {
+    /// Returns the seed inputs for the named fuzz target.
+    pub(super) fn of(target: &str) -> Vec<Vec<u8>> {
+        match target {
+            "histories" => super::files::saved_histories(),
+            "crash_states" => vec![crate::exploration::saved::pinned()],
+            "schedules" => vec![crate::nemesis::file::PINNED.into(), crate::nemesis::file::PINNED_3.into()],
+            "packets" => super::packets::seeds(),
+            other => panic!("no seeds for `{other}`"),
+        }
+    }
+}

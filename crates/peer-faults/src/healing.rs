@@ -1,0 +1,45 @@
+//! Ends all faults of a scope.
+
+use peer_base::util::io_thread::{self, Pending};
+use peer_node::diag::error::Error;
+use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::origin::Peer;
+use peer_runtime::scope::{self, Scope};
+
+use super::network::Net;
+
+/// Heals the network and the peers of the current scope. Leaves the peers of its groups alone, which other tests share.
+pub(crate) async fn heal_all() -> Result<(), Error> {
+    let Some(scope) = scope::scope() else { return Ok(()) };
+    if let Some(net) = Net::current() {
+        net.heal().await?;
+    }
+    // Heal the peers concurrently, because a node may not become ready without the others.
+    let peers = scope.handles().into_iter();
+    let mut pending: Pending<Result<(), Error>> = peers.map(|peer| Box::pin(heal(peer, scope.clone())) as _).collect();
+    let mut result = Ok(());
+    while let Some(healed) = io_thread::next(&mut pending).await {
+        result = result.and(healed);
+    }
+    result
+}
+
+async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
+    if peer.has_disk() {
+        peer.disk().heal_io().await?;
+    }
+    if peer.current().life.was_killed() {
+        match peer.restart().await {
+            // This is no error, because the test may have replaced the peer with another one.
+            Err(error) if error.is_name_in_use() => {
+                scope.incidents().raise(Doubt::NotRestarted(peer.id().name.to_string()));
+                Ok(())
+            }
+            restarted => restarted,
+        }
+    } else if peer.is_paused() {
+        peer.resume().await
+    } else {
+        Ok(())
+    }
+}

@@ -1,0 +1,137 @@
+//! Runs the clients of a history concurrently.
+
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::Deadline;
+use peer_history::Checker;
+use peer_node::diag::failure::Result;
+use peer_runtime::api::observation::Poller;
+
+use super::client::Client;
+use super::handle::History;
+use super::log::SharedLog;
+
+/// The minimum pause of a client after an error. Without this pause, a node that refuses connections would flood the
+/// history with failed operations.
+pub(super) const AFTER_ERROR: Duration = Duration::from_millis(100);
+
+/// The running clients of a history, as a future that never completes. Pass it to
+/// [`Nemesis::run`](crate::nemesis::Nemesis::run), or call [`lasting`](Self::lasting).
+///
+/// Needs the feature `faults`.
+///
+/// ```no_run
+/// # use peer::{history::{History, Registers}, prelude::*};
+/// # struct Connection;
+/// # async fn connect(node: &Peer) -> std::io::Result<Connection> { Ok(Connection) }
+/// # async fn put(connection: &mut Connection, key: &str, value: u64) -> std::io::Result<()> { Ok(()) }
+/// # async fn test(nodes: Nodes) -> peer::Result {
+/// let history = History::<Registers<u64>>::new();
+/// let workload = history.clients_with(nodes.len(), |_| None, async |client, idle: &mut Option<Connection>| {
+///     let (key, value) = (client.key(), client.unique());
+///     let request = async {
+///         // The request owns the connection, so an error or a time-out closes it.
+///         let mut connection = match idle.take() {
+///             Some(connection) => connection,
+///             None => connect(&nodes[client.rank()]).await?,
+///         };
+///         put(&mut connection, &key, value).await.map(|()| *idle = Some(connection))
+///     };
+///     client.write(&key, value, request).await;
+/// });
+/// workload.lasting(Duration::from_secs(5)).await
+/// # }
+/// ```
+#[must_use = "the clients do nothing until the workload is awaited"]
+pub struct Workload<C: Checker, F> {
+    log: SharedLog<C>,
+    clients: Pin<Box<F>>,
+}
+
+impl<C: Checker, F: Future<Output = Result>> Workload<C, F> {
+    /// Runs the clients for `duration`, and then drops them. Operations in progress keep an unknown outcome.
+    ///
+    /// A test that passes prints a line for each client that had no success in the second half of that time.
+    pub async fn lasting(mut self, duration: Duration) -> Result {
+        let since = Instant::now();
+        let ended = io_thread::within(Deadline::after(duration), &mut self.clients).await;
+        self.log
+            .lock()
+            .doubt_silent_clients(since + since.elapsed() / 2, "had no success in the second half of the workload");
+        ended.unwrap_or(Ok(()))
+    }
+}
+
+impl<C: Checker, F: Future<Output = Result>> Future for Workload<C, F> {
+    type Output = Result;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result> {
+        self.clients.as_mut().poll(cx)
+    }
+}
+
+impl<C: Checker, F> fmt::Debug for Workload<C, F> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Workload").finish_non_exhaustive()
+    }
+}
+
+impl<C: Checker> History<C> {
+    /// Returns a workload of `count` concurrent clients, each of which repeats `round`. All clients share one task, so
+    /// `round` must not block.
+    pub fn clients(&self, count: usize, round: impl AsyncFn(Client<C>)) -> Workload<C, impl Future<Output = Result>> {
+        let clients = async move {
+            let repeat = async |client: Client<C>| {
+                loop {
+                    round(client.clone()).await;
+                    self.pause(&client).await;
+                }
+            };
+            self.run((0..count).map(|rank| repeat(self.client(rank)))).await
+        };
+        Workload { log: Arc::clone(&self.log), clients: Box::pin(clients) }
+    }
+
+    /// Like [`clients`](Self::clients), but each client keeps a state from round to round, such as a connection or the
+    /// offset of a consumer. `state` creates it from the client's rank. See [`Workload`] for an example.
+    pub fn clients_with<S>(
+        &self,
+        count: usize,
+        mut state: impl FnMut(usize) -> S,
+        round: impl AsyncFn(Client<C>, &mut S),
+    ) -> Workload<C, impl Future<Output = Result>> {
+        let clients = async move {
+            let repeat = async |client: Client<C>, mut state: S| {
+                loop {
+                    round(client.clone(), &mut state).await;
+                    self.pause(&client).await;
+                }
+            };
+            self.run((0..count).map(|rank| repeat(self.client(rank), state(rank)))).await
+        };
+        Workload { log: Arc::clone(&self.log), clients: Box::pin(clients) }
+    }
+
+    async fn run(&self, clients: impl Iterator<Item: Future<Output = ()>>) -> Result {
+        let mut all: Vec<_> = clients.map(Box::pin).collect();
+        let running = Arc::new(all.len());
+        self.log.lock().workload = Arc::downgrade(&running);
+        let poll_all = poll_fn(|cx| {
+            all.retain_mut(|client| client.as_mut().poll(cx).is_pending());
+            Poll::Pending
+        });
+        // An error that a round receives never reaches the test, so it must not count as the test having noticed a
+        // crash. `Poller::Library` marks the clients as polled by this library, not by the test's body.
+        Poller::Library.runs(poll_all).await
+    }
+
+    async fn pause(&self, client: &Client<C>) {
+        io_thread::sleep(if client.take_error() { self.interval.max(AFTER_ERROR) } else { self.interval }).await;
+    }
+}

@@ -1,0 +1,81 @@
+//! Raises a caveat for each fault and each overlap that a run was to have, but did not have.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use peer_runtime::api::incidents::Incidents;
+use peer_runtime::diag::caveat::{Caveat, Doubt};
+
+use super::schedule::{Step, listed};
+
+pub(super) struct Coverage<'a> {
+    incidents: &'a Incidents,
+    steps: &'a [Step],
+    is_drawn: bool,
+    /// For each step, the caveat that it never ran.
+    not_run: Vec<Caveat>,
+    /// For each step, the caveat that its lane never overlapped another. Empty without lanes.
+    alone: Vec<Caveat>,
+}
+
+impl<'a> Coverage<'a> {
+    /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
+    /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
+    pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: Option<&[usize]>) -> Self {
+        let raise = |fault| incidents.raise(Doubt::FaultNotRun(fault));
+        let mut shared = HashMap::new();
+        let caveat_of = |step: &Step| match is_drawn {
+            true => shared.entry(step.fault()).or_insert_with(|| raise(step.fault())).clone(),
+            false => raise(step.to_string()),
+        };
+        let not_run = steps.iter().map(caveat_of).collect();
+        let (lanes, mut faults) = (lanes.unwrap_or_default(), BTreeMap::<_, BTreeSet<_>>::new());
+        for (step, lane) in steps.iter().zip(lanes) {
+            faults.entry(lane).or_default().insert(step.fault());
+        }
+        let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
+        let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
+        Self { incidents, steps, is_drawn, not_run, alone: lanes.iter().map(|lane| of_lane[lane].clone()).collect() }
+    }
+
+    /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
+    pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
+        self.not_run[step].withdraw();
+        for other in actual {
+            [step, *other].iter().filter_map(|step| self.alone.get(*step)).for_each(Caveat::withdraw);
+        }
+        if !self.is_drawn && !planned.is_subset(actual) {
+            let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
+            self.incidents.raise(Doubt::OverlapMissed { fault: self.steps[step].to_string(), during });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::nemesis::file::parse;
+
+    fn lines(is_drawn: bool, lanes: Option<&[usize]>) -> Vec<String> {
+        let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
+        let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
+        let coverage = Coverage::new(&incidents, &schedule.steps, is_drawn, lanes);
+        coverage.ran(0, &[].into(), &[].into());
+        coverage.ran(1, &[0].into(), &[].into());
+        coverage.ran(2, &[0, 1].into(), &[1].into());
+        incidents.unsettled().iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_lane_that_overlapped_nothing_is_named() {
+        let line = "the lane of the nemesis with `kill` never overlapped a fault of another lane";
+        assert_eq!(lines(true, Some(&[0, 1, 2])), [line]);
+        assert!(lines(true, None).is_empty());
+    }
+
+    #[test]
+    fn a_replay_names_each_overlap_that_it_missed() {
+        let lines = lines(false, None);
+        assert!(lines[0].contains("`pause 1 for 2s` of the nemesis did not overlap `kill 0 for 2s`,"), "{lines:?}");
+        assert_eq!(lines.len(), 2);
+    }
+}

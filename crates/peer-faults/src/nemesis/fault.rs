@@ -1,0 +1,194 @@
+//! The kinds of faults that a test can request.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use peer_node::diag::failure::Result;
+use peer_runtime::origin::Peer;
+
+use super::custom::Custom;
+use super::schedule::{Action, Harm, Target};
+
+/// A kind of fault for a [`Nemesis`](super::Nemesis). By default it hits one random node.
+///
+/// Needs the feature `faults`.
+///
+/// Network faults require a test with `network`. They affect only traffic between nodes, so the test can still reach
+/// every node.
+///
+/// ```no_run
+/// # use peer::{nemesis::Fault, prelude::*};
+/// let faults = [
+///     Fault::isolate().of("leader").lasting(Duration::from_secs(3)..Duration::from_secs(5)),
+///     Fault::kill().of_any(2),
+///     Fault::power_off().of_all(),
+/// ];
+/// ```
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Fault {
+    /// A seed in the action is a placeholder. Each step draws its own.
+    pub(super) action: Action,
+    pub(super) is_torn: bool,
+    pub(super) stops_node: bool,
+    pub(super) custom: Option<Custom>,
+    pub(super) aim: Aim,
+    pub(super) lasting: Option<Range<Duration>>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Aim {
+    Any(usize),
+    Half,
+    Fixed(Target),
+}
+
+impl Fault {
+    fn new(action: Action) -> Self {
+        Self { action, is_torn: false, stops_node: false, custom: None, aim: Aim::Any(1), lasting: None }
+    }
+
+    /// Returns the name and the definition of a custom fault.
+    pub(super) fn definition(&self) -> Option<(&str, Custom)> {
+        let Action::Custom(name) = &self.action else { return None };
+        Some((name, Custom { stops_node: self.stops_node, ..self.custom.clone()? }))
+    }
+
+    /// Kills the nodes, and restarts them when the fault ends.
+    pub fn kill() -> Self {
+        Self::new(Action::Kill)
+    }
+
+    /// Pauses the nodes, and resumes them when the fault ends.
+    pub fn pause() -> Self {
+        Self::new(Action::Pause)
+    }
+
+    /// Kills the nodes, discards what they have not synced, and restarts them when the fault ends. Needs `disks`.
+    pub fn power_off() -> Self {
+        Self::new(Action::PowerOff)
+    }
+
+    /// Delays each disk sync on the target nodes by `delay`. Requires a test with `disks`.
+    pub fn delay_syncs(delay: Duration) -> Self {
+        Self::new(Action::DelaySyncs(delay))
+    }
+
+    /// Cuts the target nodes off from all other nodes. The target nodes can still reach each other.
+    pub fn isolate() -> Self {
+        Self::new(Action::Isolate)
+    }
+
+    /// Splits the cluster in two. By default one side is a random half of the nodes, rounded down.
+    pub fn partition() -> Self {
+        Self { aim: Aim::Half, ..Self::new(Action::Partition) }
+    }
+
+    /// Places all nodes in a ring, in random order, and cuts each node off from all but its nearest neighbours. Each
+    /// node still reaches a majority, but no two nodes reach the same majority. Needs at least four nodes, and takes no
+    /// target.
+    pub fn ring() -> Self {
+        Self::new(Action::Ring).of_all()
+    }
+
+    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive packets.
+    pub fn mute() -> Self {
+        Self::new(Action::Mute)
+    }
+
+    /// Delays the packets from and to the nodes.
+    pub fn delay(delay: Duration) -> Self {
+        Self::new(Action::Delay(delay))
+    }
+
+    /// Drops a fraction of the packets from and to the target nodes. `share` is between 0 and 1.
+    pub fn loss(share: f64) -> Self {
+        Self::new(Action::Loss(share))
+    }
+
+    /// Kills the nodes, flips one bit in one file of each, and restarts them when the fault ends. Needs `own_dirs` or
+    /// `disks`, and nodes on this machine.
+    ///
+    /// `pattern` is a glob, relative to the node's directory: `*` and `?` match within a name, `[0-9]` matches one of
+    /// several characters, and `**` matches any number of directories. A seed in the schedule chooses the file, the
+    /// byte and the bit, and the report names them. The fault leaves out empty files, symbolic links and files with
+    /// more than one hard link. With `disks`, the damaged file counts as synced.
+    ///
+    /// [`run`](super::Nemesis::run) fails if the pattern is absolute or contains `..`, or if it never matches a file.
+    ///
+    /// ```no_run
+    /// # use peer::nemesis::Fault;
+    /// let faults = [Fault::flip_bit("**/*.blk"), Fault::truncate("snapshots/*").of("leader")];
+    /// ```
+    pub fn flip_bit(pattern: impl Into<String>) -> Self {
+        Self::new(Action::Damage { harm: Harm::FlipBit, seed: 0, pattern: pattern.into() })
+    }
+
+    /// Like [`flip_bit`](Self::flip_bit), but cuts the file to a shorter length, which can be zero.
+    pub fn truncate(pattern: impl Into<String>) -> Self {
+        Self::new(Action::Damage { harm: Harm::Truncate, seed: 0, pattern: pattern.into() })
+    }
+
+    /// Defines a fault of your own, such as a membership change or a compaction. The nemesis calls `begin` for each
+    /// target node, waits for the duration of the fault, and calls `end` for each. The calls for several nodes run
+    /// concurrently. `end` also runs if `begin` has failed, or if the run ends early.
+    ///
+    /// `name` stands for the fault in reports and schedule files. To replay a file, list the fault in
+    /// [`faults`](super::Nemesis::faults) or [`beside`](super::Nemesis::beside). To list it twice, clone it.
+    ///
+    /// [`run`](super::Nemesis::run) fails if a function returns an error, or if it takes longer than
+    /// [`recovery`](super::Nemesis::recovery) while no other fault is in effect. Beside another lane, the node may be
+    /// down, paused or cut off, so retry with [`eventually`](peer_runtime::eventually).
+    ///
+    /// ```no_run
+    /// # use peer::{nemesis::Fault, prelude::*};
+    /// # async fn remove_member(node: &Peer) -> peer::Result { Ok(()) }
+    /// # async fn add_member(node: &Peer) -> peer::Result { Ok(()) }
+    /// let leave = Fault::custom("leave", async |node| remove_member(&node).await, async |node| add_member(&node).await);
+    /// let faults = [leave.stops_node().of("leader")];
+    /// ```
+    pub fn custom(
+        name: impl Into<String>,
+        begin: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
+        end: impl AsyncFn(Peer) -> Result + Send + Sync + 'static,
+    ) -> Self {
+        Self { custom: Some(Custom::new(begin, end)), ..Self::new(Action::Custom(name.into())) }
+    }
+
+    /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status.
+    /// A crash signal, such as SIGSEGV or SIGABRT, still fails the run. After `end`, the nemesis restarts a node that is still down. For any other fault,
+    /// [`run`](super::Nemesis::run) fails.
+    ///
+    /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has
+    /// returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
+    pub fn stops_node(self) -> Self {
+        Self { stops_node: true, ..self }
+    }
+
+    /// Makes a [`power_off`](Self::power_off) keep a part of the unsynced changes, as [`Disk::tear`](peer_runtime::Disk::tear)
+    /// does. The schedule has a seed for each such power loss. The power fails during the node's next sync, if one
+    /// begins within 250 ms. For any other fault, [`run`](super::Nemesis::run) fails.
+    pub fn torn(self) -> Self {
+        Self { is_torn: true, ..self }
+    }
+
+    /// Targets the node that has this [`role`](super::Nemesis::role) when the fault begins.
+    pub fn of(self, role: &str) -> Self {
+        Self { aim: Aim::Fixed(Target::Role(role.to_owned())), ..self }
+    }
+
+    /// Targets `count` randomly chosen nodes.
+    pub fn of_any(self, count: usize) -> Self {
+        Self { aim: Aim::Any(count), ..self }
+    }
+
+    /// Targets all nodes at once.
+    pub fn of_all(self) -> Self {
+        Self { aim: Aim::Fixed(Target::All), ..self }
+    }
+
+    /// Sets how long this fault lasts, overriding [the nemesis's setting](super::Nemesis::lasting).
+    pub fn lasting(self, range: Range<Duration>) -> Self {
+        Self { lasting: Some(range), ..self }
+    }
+}

@@ -1,0 +1,141 @@
+//! Waits for the cluster to recover from faults: for its clients to succeed, and for its roles to have a node.
+
+use std::cell::Cell;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, Deadline, UNLIMITED};
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_runtime::origin::Peer;
+use peer_runtime::scope::eventually;
+
+use super::evidence::{Evidence, error};
+use super::schedule::is_role;
+use super::trial::Trial;
+use crate::history::{Changes, violation};
+
+/// How many operations of each history must succeed between two episodes.
+const PROGRESS: usize = 20;
+/// How long the end of a run waits for the last client to succeed, after the others have.
+const LAST_CLIENT: Duration = Duration::from_secs(3);
+
+/// Makes one attempt to find the node with a role.
+pub(super) type Finder<'a> = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
+
+pub(super) struct Recovery<'a> {
+    pub(super) roles: Vec<(String, Finder<'a>)>,
+    pub(super) limit: Duration,
+    pub(super) trial: Arc<Trial>,
+}
+
+/// The cluster did not recover in time, although no fault was in effect.
+pub(super) struct Stall {
+    lack: Lack,
+    last_attempt: Option<String>,
+}
+
+enum Lack {
+    Success,
+    /// Reads succeeded, but no operation that changes the state.
+    Change,
+    /// A node with this role.
+    Role(String),
+}
+
+impl<'a> Recovery<'a> {
+    pub(super) fn finder(&self, role: &str) -> Result<&Finder<'a>, String> {
+        if !is_role(role) {
+            return Err(format!(
+                "`{role}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
+            ));
+        }
+        let found = self.roles.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(role));
+        found.map(|(_, finder)| finder).ok_or_else(|| format!("there is no role `{role}`; add `.role(\"{role}\", ..)`"))
+    }
+
+    /// Waits for `time`, and then until the clients have made progress. This ensures that every episode hits a working
+    /// cluster, even on a slow machine.
+    pub(super) async fn progress(&self, time: Duration) -> Result<(), Stall> {
+        let histories = self.trial.histories.lock().clone();
+        let before: Vec<_> =
+            histories.iter().filter_map(|history| Some((history, history.progress()?, history.begun()))).collect();
+        io_thread::sleep(time).await;
+        for (history, before, begun) in before {
+            let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
+            // Wait for `PROGRESS` successful operations. If that wait times out, accept a single success, because a
+            // workload may be slow by design.
+            let is_changing = || {
+                let Changes { accepted, failed, running } = history.changes(begun);
+                accepted > 0 || failed + running == 0 || history.progress().is_none()
+            };
+            if eventually(self.limit, async || has_gained(PROGRESS) && is_changing()).await.is_ok() {
+                continue;
+            }
+            let lack = match history.changes(begun) {
+                _ if !has_gained(1) => Lack::Success,
+                // One failure proves nothing, because its connection may have broken during the fault.
+                Changes { accepted: 0, failed: 2.., .. } => Lack::Change,
+                _ => continue,
+            };
+            return Err(Stall { lack, last_attempt: history.last_error() });
+        }
+        Ok(())
+    }
+
+    /// Returns the node that has `role`. The time limit begins when `healed` completes, because a fault may keep the
+    /// role vacant.
+    pub(super) async fn holder(&self, role: &str, healed: impl Future<Output = ()>) -> Result<Peer, Stall> {
+        let problem = Cell::new(None);
+        let find = async || self.finder(role)?().await.inspect_err(|why| problem.set(Some(why.clone())));
+        let found = tokio::select! {
+            biased;
+            () = healed => eventually(self.limit, &find).await,
+            found = eventually(UNLIMITED, &find) => found,
+        };
+        found.map_err(|_| Stall { lack: Lack::Role(role.to_owned()), last_attempt: problem.take() })
+    }
+
+    /// Tells the histories that a fault is healed, so that their clients read the old keys again.
+    pub(super) fn fault_ended(&self) {
+        self.trial.histories.lock().iter().for_each(|history| history.fault_ended());
+    }
+
+    /// Raises a caveat for each client that has not succeeded since the last faults ended at `since`. The progress of
+    /// the other clients hides such a client.
+    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
+        let histories = self.trial.histories.lock().clone();
+        let have_all_succeeded = async || histories.iter().all(|history| history.silent_clients(since).is_empty());
+        let limit = Deadline::after(self.limit.min(LAST_CLIENT));
+        io_thread::within(limit, eventually(UNLIMITED, have_all_succeeded)).await;
+        histories.iter().for_each(|history| history.doubt_silent_clients(since, &format!("{faults} had ended")));
+    }
+
+    /// Checks the histories, and builds the error for a stall of `nodes`.
+    pub(super) async fn explain(&self, stall: Stall, evidence: &Evidence<'_>, nodes: &[Peer]) -> Error {
+        let Stall { lack, last_attempt } = stall;
+        let what = match lack {
+            Lack::Success => "no operation succeeded".to_owned(),
+            Lack::Change => "the cluster answered reads, but accepted no change".to_owned(),
+            Lack::Role(role) => format!("no node had the role `{role}`"),
+        };
+        let when = evidence.episode().map_or("before the first fault".to_owned(), |it| format!("after {it} had ended"));
+        let mut lines = vec![format!("{what} within {}, {when}", timeouts::display(self.limit))];
+        lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));
+        let down = nodes.iter().filter(|node| node.current().life.is_down());
+        let down: Vec<_> = down.map(|node| format!("`{}`", node.id().name)).collect();
+        lines.extend((!down.is_empty()).then(|| format!("down, but not through a fault: {}", down.join(", "))));
+        let error = evidence.with_files(error(ErrorKind::Timeout, lines.join("\n")));
+        let histories = self.trial.histories.lock().clone();
+        for history in histories {
+            if let Some(why) = violation(history).await {
+                return error.note(&format!("the history up to here is invalid: {why}"));
+            }
+        }
+        if evidence.has_destroyed_data() || down.len() == nodes.len() {
+            return error;
+        }
+        error.hint("if the cluster needs more time, raise `Nemesis::recovery`")
+    }
+}

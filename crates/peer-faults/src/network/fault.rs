@@ -1,0 +1,108 @@
+//! Validates the sides of a network fault, and injects the fault on behalf of a scope.
+
+use std::sync::Arc;
+
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_runtime::api::options::Endpoint;
+use peer_runtime::scope::Scope;
+use peer_switch::rule::{Hosts, Rule};
+use peer_switch::subnet::host_name;
+
+use crate::switched::session::NetworkSession;
+
+/// A fault of a [`Net`](crate::Net). It lasts until it is healed or its test ends, even if this handle is dropped.
+///
+/// Needs the feature `faults`.
+///
+/// ```no_run
+/// # use peer::prelude::*;
+/// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
+/// net.link(&nodes, &nodes).delay(Duration::from_millis(5)).await?;
+/// let isolation: peer::NetFault = net.isolate(&nodes[0]).await?;
+/// isolation.heal().await?; // the delay stays
+/// # Ok(()) }
+/// ```
+#[derive(Clone, Debug)]
+pub struct NetFault {
+    session: Arc<NetworkSession>,
+    number: u64,
+}
+
+impl NetFault {
+    /// Ends this fault, and leaves other faults in place. Does nothing if the fault has already ended.
+    ///
+    /// # Errors
+    /// Fails with `is_noscope` if the fault's test has ended.
+    pub async fn heal(&self) -> Result<(), Error> {
+        self.session.heal(Some(self.number)).await
+    }
+}
+
+/// One side of a fault: for each member, its name in error messages and its endpoint.
+pub(super) type Side = Vec<(String, Option<Endpoint>)>;
+
+/// One call of a `Net` method, with the scope on whose behalf it runs.
+#[derive(Debug)]
+pub(super) struct Operation {
+    pub(super) name: &'static str,
+    pub(super) scope: Scope,
+    pub(super) session: Arc<NetworkSession>,
+}
+
+impl Operation {
+    pub(super) fn invalid(&self, problem: impl Into<String>) -> Error {
+        Error::new(ErrorKind::BadOption, self.name, problem)
+    }
+
+    pub(super) fn endpoint(&self, name: &str, endpoint: Option<Endpoint>) -> Result<Endpoint, Error> {
+        match endpoint {
+            Some(endpoint) if endpoint.network == self.session.client().network => Ok(endpoint),
+            Some(_) => Err(self.invalid(format!("{name} is in another network"))),
+            None => Err(self.invalid(format!("{name} is in no network"))),
+        }
+    }
+
+    /// Validates the sides of a fault, which are the groups of endpoints that it affects. Returns the simulated hosts
+    /// of each side.
+    pub(super) fn hosts(&self, sides: &[Side], may_overlap: bool) -> Result<Vec<Hosts>, Error> {
+        let mut all: Vec<Hosts> = Vec::new();
+        for side in sides {
+            let mut hosts = Hosts::new();
+            for (name, endpoint) in side {
+                let host = self.endpoint(name, *endpoint)?.host();
+                if !may_overlap && all.iter().any(|earlier| earlier.contains(&host)) {
+                    return Err(self.invalid(format!("{name} ({}) is on two sides", host_name(host))));
+                }
+                hosts.insert(host);
+            }
+            if hosts.is_empty() {
+                return Err(self.invalid("a side has no node"));
+            }
+            all.push(hosts);
+        }
+        if all.len() > 1 && union(&all).len() == 1 {
+            return Err(self.invalid(
+                "both sides are the same endpoint, and traffic from an endpoint to itself never enters the network",
+            ));
+        }
+        Ok(all)
+    }
+
+    /// The sides as reports show them: `nodes[0] nodes[1] | n3`.
+    pub(super) fn names(&self, sides: &[Hosts], between: &str) -> String {
+        let names = |side: &Hosts| side.iter().map(|host| self.session.shown(*host)).collect::<Vec<_>>().join(" ");
+        sides.iter().map(names).collect::<Vec<_>>().join(between)
+    }
+
+    /// Injects the fault `rule`. The report's timeline shows the fault as an interval labelled `text`, across the peers
+    /// on `hosts`.
+    pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
+        let Self { name, scope, session } = self;
+        let number = session.inject(name, rule, (text, hosts), move |band| scope.add_band(band)).await?;
+        Ok(NetFault { session, number })
+    }
+}
+
+pub(super) fn union(sides: &[Hosts]) -> Hosts {
+    sides.iter().flatten().copied().collect()
+}

@@ -1,0 +1,81 @@
+//! The entries of this crate in the link-time tables of the runtime and the harness.
+
+use std::ffi::OsString;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use peer_base::diag::node_id::NodeId;
+use peer_harness::declare::{FromInputs, Inputs, Requirement};
+use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
+use peer_keeper::os::Interception;
+use peer_node::diag::error::Error;
+use peer_runtime::api::options::{Endpoint, StartOptions};
+use peer_runtime::api::owner::Owner;
+use peer_runtime::faults::device::{Answer, Device};
+use peer_runtime::faults::session::{OnLost, Session};
+use peer_runtime::faults::table::{Faults, PEER_FAULTS};
+use peer_runtime::process::client::SpawnRequest;
+use tokio::net::TcpStream;
+
+use super::switched::{joining, start};
+use super::{disk, trials};
+use crate::nemesis::watch_histories;
+use crate::network::Net;
+
+#[linkme::distributed_slice(PEER_FAULTS)]
+static FAULTS: &'static dyn Faults = &Linked;
+
+#[linkme::distributed_slice(PEER_TRIALS)]
+static TRIALS: Trials = Trials { add_evidence: trials::add_evidence, attempt: trials::attempt };
+
+struct Linked;
+
+impl Faults for Linked {
+    fn before_main(&self, args: &[OsString]) {
+        peer_switch::serve_if_asked(args);
+    }
+
+    fn before_main_of_origin(&self) {
+        watch_histories();
+    }
+
+    fn prepare_interception(&self, request: &[u8]) -> io::Result<Interception> {
+        peer_disk::prepare_interception(request)
+    }
+
+    fn create_disk(
+        &self,
+        peer: &NodeId,
+        options: &StartOptions,
+        owner: Arc<dyn Owner>,
+    ) -> Result<Arc<dyn Device>, Error> {
+        disk::create(peer, options, owner)
+    }
+
+    fn start_network(&self, on_lost: OnLost) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
+        Box::pin(async { Ok(start::start(on_lost).await? as Arc<dyn Session>) })
+    }
+
+    fn enter<'a>(
+        &self,
+        endpoint: Endpoint,
+        name: Option<String>,
+        request: &'a mut SpawnRequest,
+    ) -> Answer<'a, Result<(), Error>> {
+        Box::pin(joining::enter(endpoint, name, request))
+    }
+
+    fn connect(&self, from: Endpoint, to: SocketAddr) -> Answer<'static, io::Result<TcpStream>> {
+        Box::pin(joining::connect_from(from, to))
+    }
+}
+
+#[diagnostic::do_not_recommend]
+impl FromInputs<'_> for Net {
+    const REQUIRES: Requirement = Requirement::Network;
+
+    fn from_inputs(_: &Inputs) -> Self {
+        Self::current().expect("a function that takes a network runs in a scope that has one")
+    }
+}

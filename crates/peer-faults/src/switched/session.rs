@@ -1,0 +1,227 @@
+//! One scope's use of a network: its endpoints, faults and forwarded ports. All of these are released when the scope
+//! ends.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, setting};
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_runtime::api::options::Endpoint;
+use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::diag::fault_band::FaultBand;
+use peer_runtime::faults::device::Answer;
+use peer_runtime::faults::session::{NetworkReport, Session};
+use peer_runtime::process::client::Process;
+use peer_switch::network::{Network, unblocked};
+use peer_switch::protocol::{Hits, Request, Traffic};
+use peer_switch::rule::{Hosts, Rule};
+use peer_switch::subnet::{CLIENT, NODES, host_name};
+use peer_switch::{forward, traffic};
+use tokio::task::AbortHandle;
+
+/// The environment variable that can turn the seccomp filter off.
+const FILTER: &str = "PEER_NET_FILTER";
+
+#[derive(Debug)]
+pub(crate) struct NetworkSession {
+    network: Arc<Network>,
+    /// The switch, if this scope owns the network. Otherwise an enclosing group owns it.
+    switch: Option<Arc<Process>>,
+    state: Mutex<SessionState>,
+    /// The labels of this scope's nodes, keyed by host number.
+    labels: Mutex<BTreeMap<u8, Arc<str>>>,
+}
+
+#[derive(Debug, Default)]
+struct SessionState {
+    hosts: Hosts,
+    /// The active faults, keyed by rule number.
+    faults: BTreeMap<u64, (String, FaultBand)>,
+    /// The descriptions of the faults that ended without matching any frame.
+    idle: Vec<String>,
+    forwards: Vec<AbortHandle>,
+    /// Set when the scope begins to end.
+    is_closed: bool,
+}
+
+impl NetworkSession {
+    pub(super) fn new(network: Arc<Network>, switch: Option<Arc<Process>>) -> Arc<Self> {
+        Arc::new(Self { network, switch, state: Mutex::default(), labels: Mutex::default() })
+    }
+
+    fn endpoint(&self, host: u8) -> Endpoint {
+        Endpoint { network: self.network.setup.id, ip: self.network.setup.subnet.ip(host) }
+    }
+
+    pub(crate) fn client(&self) -> Endpoint {
+        self.endpoint(CLIENT)
+    }
+
+    /// Returns the name of a host in reports: its node's label, or its host name if there is no label.
+    pub(crate) fn shown(&self, host: u8) -> String {
+        self.labels.lock().get(&host).map_or_else(|| host_name(host), ToString::to_string)
+    }
+
+    /// Runs `change` with the state locked, so that the switch and the state are updated together. Fails if the scope
+    /// has ended.
+    async fn change<T: Send + 'static>(
+        self: &Arc<Self>,
+        operation: &'static str,
+        change: impl FnOnce(&Network, &mut SessionState) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, Error> {
+        let session = Arc::clone(self);
+        let run = move || {
+            let mut state = session.state.lock();
+            if state.is_closed {
+                return Err(Error::new(ErrorKind::NoScope, operation, "the test or group of this network has ended"));
+            }
+            change(&session.network, &mut state)
+                .map_err(|error| Error::new(ErrorKind::Io, operation, error.to_string()))
+        };
+        unblocked(run).await
+    }
+
+    /// Activates a rule, and returns its number. `show` receives the `FaultBand`, the time span that represents the
+    /// fault on the report's timeline. That time span is labelled `text`, and covers the peers on `hosts`.
+    pub(crate) async fn inject(
+        self: &Arc<Self>,
+        operation: &'static str,
+        rule: Rule,
+        (text, hosts): (String, Hosts),
+        show: impl FnOnce(&FaultBand) + Send + 'static,
+    ) -> Result<u64, Error> {
+        let inject = move |network: &Network, state: &mut SessionState| {
+            let number = network.ask(&Request::Inject(rule))?;
+            let band = FaultBand::begin(&text, network.peers(&hosts));
+            show(&band);
+            state.faults.insert(number, (text, band));
+            Ok(number)
+        };
+        self.change(operation, inject).await
+    }
+
+    /// Heals the fault with this rule number, or all of this scope's faults if `number` is `None`.
+    pub(crate) async fn heal(self: &Arc<Self>, number: Option<u64>) -> Result<(), Error> {
+        self.change("heal", move |network, state| state.heal(network, number)).await
+    }
+
+    /// Resets the connections that match `rule`. Returns how many were reset, and the band that represents the reset on
+    /// the report's timeline. The band has already ended.
+    pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
+        let reset = move |network: &Network, state: &mut SessionState| {
+            let band = FaultBand::begin(&text, network.peers(&rule.sides.iter().flatten().copied().collect()));
+            let connections = network.ask(&Request::Reset(rule))?;
+            band.end();
+            state.idle.extend((connections == 0).then_some(text));
+            Ok((connections, band))
+        };
+        self.change("reset", reset).await
+    }
+
+    pub(crate) async fn forward(self: &Arc<Self>, to: SocketAddr) -> Result<SocketAddr, Error> {
+        let network = Arc::clone(&self.network);
+        let forward = move |_: &Network, state: &mut SessionState| {
+            let (address, task) = forward::start(network, to)?;
+            state.forwards.push(task);
+            Ok(address)
+        };
+        self.change("forward", forward).await
+    }
+}
+
+impl Session for NetworkSession {
+    fn inner(&self) -> Arc<dyn Session> {
+        Self::new(Arc::clone(&self.network), None)
+    }
+
+    fn redirect_thread(&self) -> Result<(), Error> {
+        if setting::text(FILTER).is_some_and(|value| setting::is_off(&value)) {
+            return Ok(());
+        }
+        peer_switch::redirect_thread()
+            .map_err(|it| Error::new(ErrorKind::NotAvailable, "joining a network", it.to_string()))
+    }
+
+    fn reserve(&self) -> Result<Endpoint, Error> {
+        let host = self.network.reserve().ok_or_else(|| {
+            Error::new(
+                ErrorKind::BadOption,
+                "reserving an address",
+                format!("a network has at most {} addresses", NODES.len()),
+            )
+            .hint("let several peers share one address: pass the same endpoint to their option `network`")
+        })?;
+        self.state.lock().hosts.insert(host);
+        Ok(self.endpoint(host))
+    }
+
+    fn label(&self, endpoint: Endpoint, label: &Arc<str>) {
+        if endpoint.network == self.client().network {
+            self.labels.lock().entry(endpoint.host()).or_insert_with(|| Arc::clone(label));
+        }
+    }
+
+    fn seed(&self) -> u64 {
+        self.network.setup.seed
+    }
+
+    fn report(&self, has_failed: bool) -> io::Result<NetworkReport> {
+        let state = self.state.lock();
+        let traffic: Traffic = self.network.ask(&Request::Traffic)?;
+        let idle = state.faults.iter().filter(|(number, _)| traffic.hits.get(number) == Some(&0));
+        let idle: Vec<&str> = state.idle.iter().chain(idle.map(|(_, (text, _))| text)).map(String::as_str).collect();
+        let mut report = NetworkReport { doubts: doubts(&traffic, &idle), ..NetworkReport::default() };
+        if has_failed {
+            let shown = |host| self.shown(host);
+            report.traffic = Some(traffic::summary(&traffic, self.network.setup, self.switch.is_some(), &shown));
+            report.files.push((traffic::FILE, traffic::table(&traffic, usize::MAX, &host_name).into_bytes()));
+            report.files.push(("network.pcapng", self.network.ask(&Request::Capture)?));
+        }
+        Ok(report)
+    }
+
+    fn close(self: Arc<Self>) -> Answer<'static, ()> {
+        let close = |network: &Network, state: &mut SessionState| {
+            state.is_closed = true;
+            state.heal(network, None)
+        };
+        // Ignore the error, because a lost switch is reported separately.
+        Box::pin(async move { drop(self.change("heal", close).await) })
+    }
+
+    fn end(&self) {
+        let mut state = self.state.lock();
+        state.forwards.drain(..).for_each(|task| io_thread::abort(&task));
+        self.network.give_back(&std::mem::take(&mut state.hosts));
+        if let Some(switch) = &self.switch {
+            self.network.end();
+            // The keeper reaps the switch.
+            switch.kill();
+        }
+    }
+}
+
+impl SessionState {
+    fn heal(&mut self, network: &Network, only: Option<u64>) -> io::Result<()> {
+        let numbers = only.map_or_else(|| self.faults.keys().copied().collect(), |number| vec![number]);
+        for (number, frames) in network.ask::<Hits>(&Request::Heal(numbers))? {
+            let Some((text, band)) = self.faults.remove(&number) else { continue };
+            band.end();
+            self.idle.extend((frames == 0).then_some(text));
+        }
+        Ok(())
+    }
+}
+
+/// Returns warnings about faults without effect and about frames lost to overload. `idle` lists the faults that matched
+/// no frame.
+fn doubts(traffic: &Traffic, idle: &[&str]) -> Vec<Doubt> {
+    let mut seen = HashSet::new();
+    let idle = idle.iter().filter(|fault| seen.insert(**fault)).map(|fault| Doubt::NoTraffic((*fault).to_owned()));
+    let frames = traffic.pairs.values().map(|counts| &counts.overload).chain(traffic.unread.values()).sum();
+    let overload = Doubt::Overload { frames, are_buffers_full: !traffic.unread.is_empty() };
+    idle.chain((frames > 0).then_some(overload)).collect()
+}

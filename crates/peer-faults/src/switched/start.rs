@@ -1,0 +1,56 @@
+//! Starts the switch of a network, as a child of the keeper.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+
+use peer_base::util::{io_thread, setting};
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_runtime::api::options::StartOptions;
+use peer_runtime::process::client::{Output, Process, SpawnRequest, Spawned, Stdin};
+use peer_runtime::process::{client, launch};
+use peer_switch::network::{Network, redirect_process, unblocked};
+use peer_switch::protocol::SWITCH;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
+use super::session::NetworkSession;
+
+/// Starts a network, and returns the session that owns it. If its switch exits unexpectedly, `on_lost` is called with
+/// the reason.
+pub(crate) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<NetworkSession>, Error> {
+    let failed = |kind, what: String| Error::new(kind, "creating a network", what);
+    let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
+    redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
+    let seed = seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
+    let node = launch::request(&StartOptions::new())?;
+    let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };
+    let spawned = io_thread::run(client::spawn(request, None)).await;
+    let Spawned { process, stdin, console, .. } =
+        spawned.unwrap_or_else(|| Err(io::ErrorKind::Interrupted.into())).map_err(broken)?;
+    // No cleanup is needed if a later step fails, because the switch exits when its socket closes.
+    let network = Network::register(seed, process.pid, stdin.into()).map_err(broken)?;
+    let (network, set_up) = unblocked(move || (Arc::clone(&network), network.ask(&network.setup))).await;
+    if let Some((is_refused, problem)) = set_up.map_err(broken)? {
+        return Err(failed(if is_refused { ErrorKind::NotAvailable } else { ErrorKind::Io }, problem));
+    }
+    io_thread::spawn(watch(Arc::clone(&process), console, on_lost));
+    Ok(NetworkSession::new(network, Some(process)))
+}
+
+fn seed() -> Result<u64, String> {
+    let chosen = setting::seed()?;
+    Ok(chosen.unwrap_or_else(|| UnwrapErr(SysRng).random()))
+}
+
+async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnOnce(String)) {
+    let reason = switch.ended().await;
+    if !switch.is_to_end() {
+        let mut output = [0; 1024];
+        let length = console.and_then(|console| rustix::io::read(console, &mut output).ok()).unwrap_or_default();
+        let output = String::from_utf8_lossy(&output[..length]);
+        let report = format!("the switch of the network (os pid {}) has ended: {reason}\n{output}", switch.pid);
+        on_lost(report.trim_end().to_owned());
+    }
+}

@@ -1,0 +1,355 @@
+//! Copies the logs and the data of nodes when an attempt fails, before cleanup changes them.
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
+use peer_base::util::{io_thread, threads};
+use peer_report::facts::files::FileEntry;
+use peer_runtime::diag::state::PeerState;
+use peer_runtime::origin::Footprint;
+use peer_runtime::os;
+use peer_runtime::util::files::{FetchedFile, is_log};
+
+use super::{cores, run};
+
+/// How long a failed attempt may copy files into its bundle.
+const COPY_FILES: Duration = Duration::from_secs(2);
+
+/// The maximum number of bytes that an attempt copies from one file, and from all files together.
+const FILE_BYTES: u64 = 16 << 20;
+const ALL_BYTES: u64 = 64 << 20;
+/// Once a run has copied this many bytes into bundles, each further bundle is limited to [`LEAST_BYTES`].
+const RUN_BYTES: u64 = 1 << 30;
+const LEAST_BYTES: u64 = 1 << 20;
+/// The file in the run directory in which each attempt records how many bytes it has copied.
+const LEDGER: &str = "copied-bytes.txt";
+/// The free disk space, in bytes, that must remain after copying, so that reports can still be written.
+const RESERVE: u64 = 32 << 20;
+/// Names of files and directories that usually hold credentials. The list includes the configuration files of an Erlang
+/// release, because they can contain the values of a CI job's environment variables.
+const SECRETS: [&str; 12] = [
+    ".aws",
+    ".docker",
+    ".env",
+    ".erlang.cookie",
+    ".git",
+    ".kube",
+    ".netrc",
+    ".pgpass",
+    ".ssh",
+    "kubeconfig",
+    "peer_vm.args",
+    "sys.config",
+];
+/// The maximum number of files to copy, and the maximum number of directory entries to list.
+const COPIED: usize = 1_000;
+const LISTED: usize = 10_000;
+/// A file counts as text if its first `HEAD` bytes contain no NUL byte.
+const HEAD: u64 = 16 << 10;
+
+/// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of the run directory
+/// until the bundle is written.
+#[derive(Default)]
+pub(crate) struct Files {
+    staging: Option<PathBuf>,
+    /// The directories that hold files from other hosts until they are copied.
+    fetched: Vec<PathBuf>,
+    pub(crate) entries: Vec<FileEntry>,
+    pub(crate) cores: Vec<PathBuf>,
+}
+
+struct Found {
+    source: PathBuf,
+    /// The path to read the file from. It differs from `source` for a file that a node has open, because that file may
+    /// have been deleted.
+    readable: PathBuf,
+    path: String,
+    metadata: Metadata,
+}
+
+impl Files {
+    /// Copies the directories of a test and of its groups, and the files that `nodes` write outside these directories.
+    pub(crate) fn copy(own: Option<PathBuf>, groups: impl Iterator<Item = PathBuf>, nodes: &[Footprint]) -> Self {
+        let mut files = Self::default();
+        let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
+        let folders: VecDeque<_> = own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect();
+        let roots: Vec<PathBuf> = folders.iter().filter_map(|(folder, _)| folder.canonicalize().ok()).collect();
+        let mut found = files.walk(folders);
+        let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
+        for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
+            // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.
+            files.leave_out(directory, 0, "this directory is outside `priv_dir()`, so only its open files are copied");
+        }
+        let mut known: HashSet<_> = found.iter().map(|file| identity(&file.metadata)).collect();
+        let deadline = Deadline::after(COPY_FILES);
+        for node in nodes {
+            match node.pid {
+                Some(pid) => found.extend(written_by(node, pid).filter(|file| known.insert(identity(&file.metadata)))),
+                None => match files.fetch(node, deadline) {
+                    Ok(fetched) => found.extend(fetched),
+                    Err(why) => files.leave_out(node.name.clone().into(), 0, why),
+                },
+            }
+        }
+        files.copy_all(found);
+        files.entries.sort_by(|one, other| one.source.cmp(&other.source));
+        files
+    }
+
+    /// Downloads the directory of a node that runs on another host.
+    fn fetch(&mut self, node: &Footprint, deadline: Deadline) -> io::Result<Vec<Found>> {
+        let missing = |why| io::Error::other(format!("the files of this node are on another host, {why}"));
+        let (lease, directory) = node.far.as_ref().ok_or_else(|| missing("reached through a command prefix"))?;
+        let here = run::fresh(&run::create()?, ".fetched")?;
+        self.fetched.push(here.clone());
+        let files = threads::block_on(io_thread::within(deadline, lease.fetch(directory))).flatten();
+        let mut found = Vec::new();
+        for FetchedFile { path, size, content } in files.ok_or_else(|| missing("which did not send them in time"))? {
+            let (source, path) = (directory.join(&path), PathBuf::from(path));
+            match content {
+                _ if path.ancestors().any(is_secret) => self.leave_out(source, size, "may hold a secret"),
+                Err(why) => self.leave_out(source, size, why),
+                Ok(bytes) => {
+                    if (bytes.len() as u64) < size {
+                        self.leave_out(source.clone(), size, format!("all but the last {} bytes", bytes.len()));
+                    }
+                    let readable = here.join(found.len().to_string());
+                    fs::write(&readable, bytes)?;
+                    let parts: Vec<String> = path.iter().map(encoded).collect();
+                    let path = format!("host-files/{}/{}", encoded(node.name.as_ref()), parts.join("/"));
+                    found.push(Found { source, metadata: readable.metadata()?, readable, path });
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Lists files breadth first. The number of entries is limited, and a depth-first walk could use them all on one
+    /// large data directory and miss the log of another node.
+    fn walk(&mut self, mut folders: VecDeque<(PathBuf, String)>) -> Vec<Found> {
+        let (mut found, mut listed) = (Vec::new(), 0);
+        while let Some((folder, path)) = folders.pop_front() {
+            let share = (LISTED - listed).div_ceil(if folders.is_empty() { 1 } else { 2 });
+            let entries = fs::read_dir(&folder).map_err(|error| self.leave_out(folder.clone(), 0, error));
+            let mut entries = entries.into_iter().flatten().flatten();
+            for entry in entries.by_ref().take(share) {
+                listed += 1;
+                let (source, path) = (entry.path(), format!("{path}/{}", encoded(&entry.file_name())));
+                match entry.metadata() {
+                    _ if is_secret(&source) => self.leave_out(source, 0, "may hold a secret"),
+                    Ok(metadata) if metadata.is_dir() => folders.push_back((source, path)),
+                    Ok(metadata) if metadata.is_file() => {
+                        found.push(Found { readable: source.clone(), source, path, metadata })
+                    }
+                    // Skip a relative symlink to a directory, such as the short alias of a node's directory. The walk
+                    // reaches the link's target anyway.
+                    Ok(_)
+                        if source.is_dir()
+                            && fs::read_link(&source).is_ok_and(|to| to.is_relative() && !to.starts_with("..")) => {}
+                    Ok(_) => match fs::read_link(&source) {
+                        Ok(to) => self.leave_out(source, 0, format!("a link to `{}`", to.display())),
+                        Err(_) => self.leave_out(source, 0, "a socket, a pipe or a device"),
+                    },
+                    Err(error) => self.leave_out(source, 0, error),
+                }
+            }
+            if entries.next().is_some() {
+                self.leave_out(folder, 0, format!("too many entries: only the first {share} are listed"));
+            }
+        }
+        found
+    }
+
+    /// Copies logs first, and small files before large ones. Large logs get equal shares of the byte budget.
+    fn copy_all(&mut self, mut found: Vec<Found>) {
+        if found.is_empty() {
+            return;
+        }
+        for file in take_excess(&mut found) {
+            self.leave_out(file.source, file.metadata.len(), format!("a bundle has at most {COPIED} files"));
+        }
+        found.sort_by_cached_key(|file| (!is_log(&file.source), file.metadata.len()));
+        let logs = found.iter().filter(|file| is_log(&file.source)).count();
+        // If the run directory cannot be created, there will be no bundle. The report shows that error.
+        let Ok(run) = run::create() else { return };
+        let budget = budget(&run);
+        let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
+        for (number, file) in found.into_iter().enumerate() {
+            // Divide the remaining budget into one share for each remaining log, plus one share for all files that are
+            // not logs.
+            let limit = FILE_BYTES.min(room / (logs.saturating_sub(number) as u64 + 1));
+            let copied = if deadline.left().is_zero() {
+                Err(io::Error::other(format!("copying took more than {}", timeouts::display(COPY_FILES))))
+            } else {
+                self.copy_one(&file, limit)
+            };
+            let (source, bytes) = (file.source, file.metadata.len());
+            match copied {
+                Ok(note) => {
+                    room -= bytes.min(limit);
+                    self.entries.push(FileEntry { source, bytes, path: Some(file.path), note });
+                }
+                Err(why) => self.leave_out(source, bytes, why),
+            }
+        }
+        // Ignore write errors: their only effect is that later bundles get a larger budget.
+        let ledger = File::options().append(true).create(true).open(run.join(LEDGER));
+        let _ = ledger.and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
+    }
+
+    /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated.
+    fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
+        let mut from = File::options()
+            .read(true)
+            .custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed())
+            .open(&file.readable)?;
+        let (mut head, bytes) = (Vec::new(), file.metadata.len());
+        (&from).take(HEAD).read_to_end(&mut head)?;
+        if cores::is_core(&head) {
+            self.cores.push(file.source.clone());
+            return Err(io::Error::other(format!("this is a core file; set {}=1 to copy it to `cores`", cores::COPY)));
+        }
+        if is_secret(&file.source) || String::from_utf8_lossy(&head).contains("PRIVATE KEY-----") {
+            return Err(io::Error::other("may hold a secret"));
+        }
+        let (start, note) = match bytes.saturating_sub(limit) {
+            0 => (0, None),
+            _ if limit == 0 || head.contains(&0) => {
+                return Err(io::Error::other(format!("too large: the file exceeds the limit of {limit} bytes")));
+            }
+            // Keep the start of an Erlang crash dump, which has the crash reason and the process list.
+            _ if head.starts_with(b"=erl_crash_dump") => (0, Some(format!("only the first {limit} bytes"))),
+            excess => (excess, Some(format!("only the last {limit} bytes"))),
+        };
+        let to = match &self.staging {
+            Some(staging) => staging.join(&file.path),
+            None => self.staging.insert(run::fresh(&run::create()?, ".files")?).join(&file.path),
+        };
+        to.parent().map_or(Ok(()), fs::create_dir_all)?;
+        from.seek(SeekFrom::Start(start))?;
+        // Remove a partial copy, because on a full disk the report needs the space. Return the copy error even if the
+        // removal fails.
+        io::copy(&mut from.take(bytes.min(limit)), &mut File::create_new(&to)?)
+            .inspect_err(|_| drop(fs::remove_file(&to)))?;
+        Ok(note)
+    }
+
+    fn leave_out(&mut self, source: PathBuf, bytes: u64, why: impl ToString) {
+        self.entries.push(FileEntry { source, bytes, path: None, note: Some(why.to_string()) });
+    }
+
+    pub(super) fn move_to(&self, bundle: &Path) -> io::Result<()> {
+        let Some(staging) = &self.staging else { return Ok(()) };
+        fs::read_dir(staging)?.flatten().try_for_each(|entry| fs::rename(entry.path(), bundle.join(entry.file_name())))
+    }
+}
+
+impl Drop for Files {
+    fn drop(&mut self) {
+        // Ignore errors: leftovers are removed later, together with the run directory.
+        self.staging.iter().chain(&self.fetched).for_each(|directory| drop(fs::remove_dir_all(directory)));
+    }
+}
+
+/// How many bytes an attempt may copy.
+fn budget(run: &Path) -> u64 {
+    let copied: u64 =
+        fs::read_to_string(run.join(LEDGER)).unwrap_or_default().lines().flat_map(str::parse::<u64>).sum();
+    let free = rustix::fs::statvfs(run).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    RUN_BYTES.saturating_sub(copied).clamp(LEAST_BYTES, ALL_BYTES).min(free.saturating_sub(RESERVE))
+}
+
+/// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names differ only in their
+/// digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the longest series are removed first.
+fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
+    found.sort_by_key(|file| std::cmp::Reverse(file.metadata.modified().ok()));
+    let mut series = HashMap::new();
+    let mut ranked = Vec::new();
+    for file in found.drain(..) {
+        let (folder, name) = file.path.rsplit_once('/').unwrap_or_default();
+        let rank = series.entry((folder.to_owned(), name.replace(char::is_numeric, ""))).or_insert(0);
+        *rank += 1;
+        ranked.push(((*rank, !is_log(&file.source)), file));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    found.extend(ranked.into_iter().map(|(_, file)| file));
+    found.split_off(COPIED.min(found.len()))
+}
+
+fn is_secret(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    SECRETS.contains(&&*name) || name.starts_with(".env.") || name.ends_with(".runtime.config")
+}
+
+fn identity(file: &Metadata) -> (u64, u64) {
+    (file.dev(), file.ino())
+}
+
+/// Returns the local directories that are named in the node's options and whose entries have changed since the node
+/// started.
+fn changed_directories(node: &Footprint) -> impl Iterator<Item = PathBuf> {
+    let has_changed = |it: Metadata| it.is_dir() && it.modified().is_ok_and(|at| at >= node.since);
+    let named = node.named.iter().filter(move |path| node.pid.is_some() && path.metadata().is_ok_and(has_changed));
+    named.filter_map(|path| path.canonicalize().ok())
+}
+
+/// Returns the files that the node has probably written. A file qualifies if it has changed since the node started, and
+/// the node either has it open for writing or names it in its options.
+fn written_by(node: &Footprint, pid: u32) -> impl Iterator<Item = Found> {
+    let is_up = !matches!(node.state, PeerState::Down(_));
+    let open = is_up.then(|| os::written_files(pid)).into_iter().flatten();
+    let open = open.filter(|(fd, ..)| !(node.shares_output && matches!(fd, 1 | 2))).map(|(_, name, path)| (name, path));
+    // The test may have written an input file just before it started the node. So a file that the options name counts
+    // as output only if it is a log, or was modified more than `FILE_TIME` after the node started.
+    let is_output = |path: &&PathBuf| {
+        is_log(path) || path.metadata().and_then(|file| file.modified()).is_ok_and(|at| at > node.since + FILE_TIME)
+    };
+    let named = node.named.iter().filter(is_output).filter_map(|path| Some((path.canonicalize().ok()?, path.clone())));
+    open.chain(named).filter_map(|(source, readable)| {
+        let metadata = fs::metadata(&readable).ok()?;
+        let text = source.to_string_lossy();
+        let is_virtual = ["/proc/", "/sys/", "/memfd:"].iter().any(|start| text.starts_with(start));
+        let source = text.strip_suffix(" (deleted)").map_or_else(|| source.clone(), PathBuf::from);
+        let parts: Vec<String> = source.iter().skip(1).map(encoded).collect();
+        let path = format!("other-files/{}/{}", encoded(node.name.as_ref()), parts.join("/"));
+        let is_written = !is_virtual && metadata.is_file() && metadata.modified().ok()? >= node.since;
+        is_written.then_some(Found { source, readable, path, metadata })
+    })
+}
+
+/// Percent-encodes the characters that GitHub's upload action rejects in a file name. Also encodes a leading dot,
+/// because the action omits hidden files.
+fn encoded(name: &OsStr) -> String {
+    let mut text = String::new();
+    for chunk in name.as_encoded_bytes().utf8_chunks() {
+        for c in chunk.valid().chars() {
+            if c.is_ascii_control() || "\"%*/:<>?\\|".contains(c) || c == '.' && text.is_empty() {
+                text += &format!("%{:02X}", u32::from(c));
+            } else {
+                text.push(c);
+            }
+        }
+        text.extend(chunk.invalid().iter().map(|byte| format!("%{byte:02X}")));
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_with_many_copies_gets_less_room() {
+        let run = run::fresh(&std::env::temp_dir(), "peer-budget").unwrap();
+        assert_eq!(budget(&run), ALL_BYTES);
+        fs::write(run.join(LEDGER), format!("{ALL_BYTES}\n").repeat(16)).unwrap();
+        assert_eq!(budget(&run), LEAST_BYTES);
+        fs::remove_dir_all(run).unwrap();
+    }
+}

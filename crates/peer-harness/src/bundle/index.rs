@@ -1,0 +1,96 @@
+//! The index page of a test run. No test process knows whether it is the last of the run. So each process only appends
+//! its rows, and the page itself computes the totals.
+//!
+//! The run directory is not created before the first failure. Until then, the rows are kept in a journal file in
+//! cargo's `tmp` directory.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use peer_base::util::timeouts::BUNDLES_KEPT;
+use peer_report::page;
+use peer_report::page::escaped;
+use peer_runtime::os::secure_dir;
+use peer_runtime::resources;
+use rustix::fs::{FlockOperation, flock};
+
+use super::run;
+
+/// The result of one attempt.
+pub(crate) struct IndexEntry<'a> {
+    pub(crate) name: &'a str,
+    /// The verdict, spelled as in JSON reports.
+    pub(crate) verdict: &'static str,
+    /// A label such as `attempt 1 of 3`. Empty if the test has neither rounds nor retries.
+    pub(crate) attempt: String,
+    /// Whether an earlier attempt failed.
+    pub(crate) is_retry: bool,
+    pub(crate) took: Duration,
+    /// One line that says why the attempt failed or was skipped.
+    pub(crate) headline: &'a str,
+    pub(crate) page: Option<&'a Path>,
+}
+
+pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
+    let Some(run) = run::parent().map(|parent| parent.join(&*run::NAME)) else { return Ok(()) };
+    let journal = journal();
+    if !secure_dir::is_own(&run) {
+        return journal?.0.write_all(row(entry, &run).as_bytes());
+    }
+    let mut index = File::options().append(true).create(true).open(run.join(page::FILE))?;
+    let mut text = String::new();
+    if index.metadata()?.len() == 0 {
+        let started = run::time_of(&run::NAME).unwrap_or_else(SystemTime::now);
+        text = page::of_run(&humantime::format_rfc3339_seconds(started).to_string());
+        // If the journal could not be opened, continue without it. The index then lacks only the tests that passed
+        // before the first failure.
+        if let Ok(Locked(journal)) = &journal {
+            (&*journal).read_to_string(&mut text)?;
+        }
+    }
+    index.write_all((text + &row(entry, &run)).as_bytes())
+}
+
+struct Locked(File);
+
+impl Drop for Locked {
+    fn drop(&mut self) {
+        // Unlock explicitly: closing the file is not enough while a forked child shares the descriptor. Ignore errors,
+        // because the lock is still released when the last descriptor is closed.
+        let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
+/// Opens and locks the journal of this run. The lock also guards the index. When the journal is first created, the
+/// journals of old runs are removed.
+fn journal() -> io::Result<Locked> {
+    let folder = resources::base().join(format!("peer-runs-{}", rustix::process::geteuid().as_raw()));
+    secure_dir::create_or_open(&folder)?;
+    let path = folder.join(&*run::NAME);
+    if !path.exists() {
+        for old in fs::read_dir(&folder)?.flatten() {
+            let changed = old.metadata().and_then(|old| old.modified());
+            if changed.is_ok_and(|at| at.elapsed().is_ok_and(|age| age > BUNDLES_KEPT)) {
+                // Ignore errors: another run may be removing the same file.
+                let _ = fs::remove_file(old.path());
+            }
+        }
+    }
+    let file = File::options().read(true).append(true).create(true).open(path)?;
+    flock(&file, FlockOperation::LockExclusive)?;
+    Ok(Locked(file))
+}
+
+fn row(IndexEntry { name, verdict, attempt, is_retry, took, headline, page }: &IndexEntry<'_>, run: &Path) -> String {
+    let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
+    // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
+    let link = page.and_then(|page| page.strip_prefix(run).ok()).map(|page| format!(" href=\"{}\"", page.display()));
+    let (link, took) = (link.unwrap_or_default(), took.as_secs_f64());
+    let ended = humantime::format_rfc3339_millis(SystemTime::now());
+    format!(
+        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\"><td>{verdict}\
+        <td><a{link}>{name}</a> <small>{attempt}</small><pre>{headline}</pre><td>{executable}<td>{took:.3} s\n"
+    )
+}

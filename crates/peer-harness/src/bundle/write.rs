@@ -1,0 +1,77 @@
+//! Writes a bundle.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use peer_base::util::name;
+use peer_report::page;
+use peer_runtime::scope::Attachment;
+
+use super::files::Files;
+use super::run;
+
+/// The maximum number of bytes of a test name or node name that are used in a file name. File systems allow 255 bytes.
+const LONGEST: usize = 200;
+
+/// The contents of the bundle for a failed attempt of a test or a hook.
+pub(crate) struct Bundle<'a> {
+    /// The name and the contents of each text file: the report, the stacks, the crash dumps, the JSON files and the page.
+    pub(crate) texts: Vec<(String, String)>,
+    pub(crate) attachments: &'a [Attachment],
+    pub(crate) files: Option<&'a Files>,
+}
+
+impl Bundle<'_> {
+    /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the attempt will be retried.
+    pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, String> {
+        let create = || {
+            let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
+            fs::create_dir_all(&executable)?;
+            let attempt = retried.map(|number| format!("-attempt-{number}")).unwrap_or_default();
+            run::fresh(&executable, &(name::for_file(name, LONGEST) + &attempt))
+        };
+        explained(create)
+    }
+
+    /// Writes the bundle into `directory`, and returns the path of its HTML page.
+    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, String> {
+        // Remove a partly written bundle: it is useless, and on a full disk it takes space from the next bundle. Return
+        // the write error even if the removal fails.
+        explained(|| self.fill(directory).inspect_err(|_| drop(fs::remove_dir_all(directory))))?;
+        Ok(directory.join(page::FILE))
+    }
+
+    /// Removes the bundle that contains `page`. Also removes the executable's directory and the run directory if they
+    /// are then empty.
+    pub(crate) fn remove(page: &Path) {
+        let mut directories = page.ancestors().skip(1);
+        // Ignore errors: leftovers are removed later, together with the run directory.
+        let _ = directories.next().map(fs::remove_dir_all);
+        let _ = directories.next().map(fs::remove_dir);
+        directories.next().into_iter().for_each(run::remove_if_empty);
+    }
+
+    fn fill(&self, test: &Path) -> io::Result<()> {
+        self.files.map_or(Ok(()), |files| files.move_to(test))?;
+        for (file, content) in self.attachments {
+            fs::write(test.join(file), content)?;
+        }
+        self.texts.iter().try_for_each(|(file, text)| fs::write(test.join(file), text))
+    }
+}
+
+fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
+    let variable = run::DIRECTORY;
+    let directory = run::parent().ok_or_else(|| {
+        format!(
+            "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
+            target directory; set {variable} to a directory"
+        )
+    })?;
+    write().map_err(|error| {
+        format!(
+            "cannot write the test's failure bundle to `{}`: {error}; set {variable} to another directory",
+            directory.display()
+        )
+    })
+}

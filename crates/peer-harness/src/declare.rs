@@ -1,0 +1,32 @@
+//! The tests, groups and hooks that a test target declares. The linker collects them into tables.
+
+mod body;
+mod fixture;
+mod group;
+mod hook;
+mod inputs;
+mod member;
+mod moment;
+mod rank;
+mod runtime;
+mod status;
+mod synchronous;
+mod test;
+
+pub(crate) use body::BodyError;
+pub use body::{BodyFuture, outcome, run};
+pub use fixture::Kind;
+pub(crate) use fixture::{Fixtures, Value};
+pub use group::{GROUPS, Group, Repeat, Until};
+pub use hook::{HOOKS, Hook, HookFuture, Infallible, Returned, ended};
+pub use inputs::{FromInputs, Inputs, Requirement, Role};
+pub use member::Member;
+pub use moment::Moment;
+pub use rank::Rank;
+pub use runtime::Flavor;
+pub(crate) use runtime::RuntimeSpec;
+pub use status::TestStatus;
+pub(crate) use synchronous::drive;
+pub use synchronous::synchronous;
+pub use test::{Body, Leaks, TESTS, Test};
+pub(crate) use test::{Each, is_test_executable, tests};

@@ -1,0 +1,84 @@
+//! Describes a node of a test before the node starts.
+
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use peer_node::api::ip;
+use peer_node::diag::error::Error;
+use peer_runtime::api::options::{Endpoint, NamedPorts};
+use peer_runtime::scope;
+use peer_runtime::scope::Scope;
+
+/// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
+/// `Member` as its argument.
+///
+/// Needs the feature `test`.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// fn seeds(node: &peer::Member) -> String {
+///     node.all().map(|member| format!("127.0.0.1:{}", member.port("raft"))).collect::<Vec<_>>().join(",")
+/// }
+/// #[peer_test(nodes = 3, program = "mydb", ports = ["raft"],
+///     args = |node| ["--id", node.rank(), "--port", node.port("raft"), "--seeds", seeds(node)])]
+/// async fn forms_a_cluster(nodes: Nodes) {
+///     assert_ne!(nodes[0].port("raft"), nodes[1].port("raft"));
+/// }
+/// # fn main() {}
+/// ```
+#[derive(Clone, Debug)]
+pub struct Member {
+    rank: usize,
+    /// The ports of all nodes, by rank.
+    ports: Arc<[NamedPorts]>,
+    /// The network endpoints of all nodes, by rank. They are `None` if the test has no network.
+    endpoints: Arc<[Option<Endpoint>]>,
+}
+
+impl Member {
+    /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the current scope.
+    pub(crate) fn plan(count: u32, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
+        let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
+        let of_one = |_| ports.iter().map(lease).collect::<Result<_, Error>>().map(NamedPorts);
+        let endpoints = (0..count).map(|_| scope.network().reserve()).collect::<Result<_, _>>()?;
+        Ok(Self { rank: 0, endpoints, ports: (0..count).map(of_one).collect::<Result<_, _>>()? }.all().collect())
+    }
+
+    /// Returns this node's index in [`Nodes`](peer_runtime::Nodes), starting at 0.
+    pub fn rank(&self) -> usize {
+        self.rank
+    }
+
+    /// Returns the port that was leased for this node under `name`.
+    ///
+    /// # Panics
+    /// If `name` is not listed in the test's `ports` argument.
+    #[track_caller]
+    pub fn port(&self, name: &str) -> u16 {
+        self.ports().get(name)
+    }
+
+    /// Returns this node's IP address in the test's `network`, or this machine's address if the test has no network. A
+    /// node on another host has no address before it starts: use [`Peer::ip`](peer_runtime::Peer::ip) for such a node.
+    pub fn ip(&self) -> IpAddr {
+        self.endpoint().map_or_else(ip::own, |endpoint| endpoint.ip())
+    }
+
+    /// Returns the socket address that consists of this node's [`ip`](Self::ip) and `port`.
+    pub fn addr(&self, port: u16) -> SocketAddr {
+        (self.ip(), port).into()
+    }
+
+    /// Returns all nodes of the test in rank order, including this node.
+    pub fn all(&self) -> impl Iterator<Item = Self> {
+        (0..self.ports.len()).map(|rank| Self { rank, ..self.clone() })
+    }
+
+    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+        self.endpoints[self.rank]
+    }
+
+    pub(crate) fn ports(&self) -> &NamedPorts {
+        &self.ports[self.rank]
+    }
+}

@@ -1,0 +1,191 @@
+//! The events of a run, as data. `run` sends them, and `report` turns them into text.
+
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use peer_report::report::{Blocked, Report};
+use peer_report::verdict::Verdict;
+use peer_runtime::resources::slots::Wait;
+use peer_runtime::scope::{Scope, Show};
+
+use super::outcome::Finished;
+
+/// The maximum number of bytes of output that may be queued for display. Further lines are dropped, so that a stuck
+/// reader cannot block a test.
+const OUTPUT_QUEUE: usize = 16 << 20;
+
+/// Whether a *unit*, which is anything that the harness runs and reports, is a test or a hook. A result is reported for
+/// a hook only if the hook did not pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UnitKind {
+    Test,
+    Hook,
+}
+
+/// A running attempt of a test or a hook.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
+pub(crate) struct Running {
+    /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
+    pub(crate) name: String,
+    pub(crate) kind: UnitKind,
+    pub(crate) since: Instant,
+    /// The scope that owns the nodes of the attempt.
+    pub(crate) scope: Scope,
+}
+
+impl UnitKind {
+    pub(crate) fn of(report: &Report) -> Self {
+        if report.test().is_some() { Self::Test } else { Self::Hook }
+    }
+}
+
+/// A message that is not a result. Reports show it in one line.
+pub enum Note {
+    /// A warning about an incident that has not failed its test. This note is shown even under nextest.
+    Caveat(String),
+    /// The directory of a test or a group is kept.
+    DirectoryKept(PathBuf),
+    /// A thread that ran a test or a group's hooks stayed blocked, and was abandoned.
+    Blocked(Blocked),
+    /// The handlers for SIGINT and SIGTERM could not be installed.
+    #[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows it"))]
+    SignalsNotWatched(String),
+    /// A progress message from a long operation, such as shrinking a fault schedule.
+    Progress(String),
+    /// Any other problem that fails no test, such as a panic in the background.
+    Problem(String),
+}
+
+/// How a run ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Summary {
+    pub(crate) passed: usize,
+    pub(crate) failed: usize,
+    /// The number of tests that were ignored or skipped.
+    pub(crate) ignored: usize,
+    pub(crate) filtered: usize,
+    /// The number of tests that passed on a retry. They are also counted in `passed`.
+    pub(crate) flaky: usize,
+    pub(crate) interrupted: bool,
+    /// Tests that did not start because of an interrupt. No other field counts them.
+    pub(crate) not_started: usize,
+    pub(crate) took: Duration,
+}
+
+impl Summary {
+    /// Counts one more result.
+    pub(crate) fn count(&mut self, kind: UnitKind, verdict: &Verdict) {
+        match verdict {
+            Verdict::Passed => self.passed += 1,
+            Verdict::Flaky { .. } => {
+                self.passed += 1;
+                self.flaky += 1;
+            }
+            verdict if verdict.is_skip() => self.ignored += usize::from(kind == UnitKind::Test),
+            _ => self.failed += 1,
+        }
+    }
+}
+
+/// Something that happens in a run.
+#[cfg_attr(not(feature = "harness"), allow(dead_code, reason = "only `peer::main!()` shows every event"))]
+pub(crate) enum Event {
+    /// The run starts. `tests` is the number of tests, each of which may run several times.
+    RunStarted { tests: usize, seed: Option<u64>, slots: u32 },
+    /// An attempt starts.
+    UnitStarted { running: Arc<Running>, attempt: u32 },
+    /// A hook passed. No `UnitFinished` event is sent for such a hook.
+    HookPassed { name: String },
+    /// A test or a hook has been waiting a long time to start, because other test runs occupy the slots that it needs.
+    UnitWaiting { name: String, kind: UnitKind, wait: Wait },
+    /// A line of output, with the label of its node. Sent only if output is shown live.
+    Output { name: Arc<str>, label: Option<Arc<str>>, line: String },
+    /// This many lines of output were dropped here, because the reader was too slow.
+    OutputDropped { lines: usize },
+    /// A note about the test, hook or group `name`, or about the run if `name` is empty.
+    Noted { name: String, note: Note },
+    /// The run was interrupted for the first time.
+    Interrupted,
+    /// An attempt of a test failed, and the test will be retried. The value holds only the failed attempt, with all its
+    /// evidence.
+    Retried(Box<Finished>),
+    /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a result by now.
+    UnitFinished { finished: Box<Finished>, done: usize },
+    /// The last event of a run.
+    RunFinished(Summary),
+    /// A test has called `exit`. `running` names the tests and hooks that were running at that time. Once the reporter
+    /// has written the reports, it wakes the exiting thread by sending on `printed` or by dropping that sender.
+    ProcessExits { running: Vec<String>, printed: mpsc::SyncSender<()> },
+}
+
+/// The sending side of the event queue. If the receiver is closed, events are discarded and the run continues without
+/// reports.
+#[derive(Clone)]
+pub struct EventSink {
+    sender: mpsc::Sender<Event>,
+    output: Arc<OutputQueue>,
+}
+
+#[derive(Default)]
+struct OutputQueue {
+    bytes: AtomicUsize,
+    dropped: AtomicUsize,
+}
+
+/// Receives events.
+pub(crate) struct Events {
+    receiver: mpsc::Receiver<Event>,
+    output: Arc<OutputQueue>,
+}
+
+/// Creates an event queue, and returns its sending and receiving sides.
+pub(crate) fn events() -> (EventSink, Events) {
+    let (sender, receiver) = mpsc::channel();
+    let output = Arc::<OutputQueue>::default();
+    (EventSink { sender, output: Arc::clone(&output) }, Events { receiver, output })
+}
+
+impl EventSink {
+    pub(crate) fn send(&self, event: Event) {
+        let lines = self.output.dropped.swap(0, Ordering::Relaxed);
+        if lines > 0 {
+            let _ = self.sender.send(Event::OutputDropped { lines });
+        }
+        let _ = self.sender.send(event);
+    }
+
+    pub fn note(&self, name: &str, note: Note) {
+        self.send(Event::Noted { name: name.to_owned(), note });
+    }
+
+    /// Returns a callback that sends each line of output of the test or hook `name`.
+    pub(crate) fn show(&self, name: &str) -> Show {
+        let (sink, name) = (self.clone(), Arc::<str>::from(name));
+        Arc::new(move |label, line| {
+            let queue = &sink.output;
+            if queue.bytes.load(Ordering::Relaxed) > OUTPUT_QUEUE {
+                queue.dropped.fetch_add(1, Ordering::Relaxed);
+                return;
+            }
+            queue.bytes.fetch_add(line.len(), Ordering::Relaxed);
+            sink.send(Event::Output { name: Arc::clone(&name), label, line });
+        })
+    }
+}
+
+impl Events {
+    /// Waits for the next event. Returns `None` after `timeout`, and an error if no further event can come.
+    pub(crate) fn next(&self, timeout: Duration) -> Result<Option<Event>, mpsc::RecvTimeoutError> {
+        let event = match self.receiver.recv_timeout(timeout) {
+            Err(mpsc::RecvTimeoutError::Timeout) => return Ok(None),
+            event => event?,
+        };
+        if let Event::Output { line, .. } = &event {
+            self.output.bytes.fetch_sub(line.len(), Ordering::Relaxed);
+        }
+        Ok(Some(event))
+    }
+}

@@ -1,0 +1,192 @@
+//! The node's side of an `everywhere` test. The body has its own thread and runtime, so the node keeps answering the
+//! origin even if the body blocks.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, OnceLock, mpsc};
+use std::time::SystemTime;
+
+use peer_base::diag::location::Location;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_base::util::timeouts::PLACE;
+use peer_inspect::OwnThread;
+use peer_node::api::codec;
+use peer_node::api::mailbox::Address;
+use peer_node::diag::failure;
+use peer_node::diag::panic::{self, RemotePanic, Skip};
+use peer_node::node;
+use peer_node::protocol::registry::{Handler, RemoteFunction, SourceLocation, answer, answer_async};
+use peer_runtime::{os, scope};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Notify, oneshot};
+
+use crate::awaits;
+use crate::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test, drive};
+
+type RankBody = fn(&Inputs) -> BodyFuture<'_>;
+
+/// A comment from a rank: the rank number and the comment text.
+pub(super) type Comment = (usize, String);
+
+/// Tells a node which test to run, and which rank the node has.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Job {
+    /// The test's module. The module and the name identify the test, because the node runs the same executable as the
+    /// origin.
+    pub(super) module: String,
+    pub(super) name: String,
+    pub(super) rank: usize,
+    /// The full names of all ranks.
+    pub(super) names: Vec<String>,
+    /// For each rank, the number that identifies its process in mailbox addresses.
+    pub(super) homes: Vec<u128>,
+    /// Receives the comments of all ranks.
+    pub(super) comments: Address<Comment>,
+}
+
+/// The rank of this process, and the address for its comments. A node runs one rank of one test.
+static COMMENTS: OnceLock<(usize, Address<Comment>)> = OnceLock::new();
+
+/// The remote functions that the origin calls. Every test executable registers them.
+pub(crate) static FUNCTIONS: [RemoteFunction; 2] = [
+    RemoteFunction {
+        type_name: || std::any::type_name_of_val(&run_rank),
+        module: module_path!(),
+        name: "run_rank",
+        signature: "run_rank(Vec<u8>) -> Vec<u8>",
+        arity: 1,
+        erlang: "",
+        place: SourceLocation { file: file!(), line: line!(), column: column!(), written: (line!(), column!()) },
+        handler: Handler::Async(|request| answer_async::<_, (Vec<u8>,), _>(run_rank, request)),
+    },
+    RemoteFunction {
+        type_name: || std::any::type_name_of_val(&is_failing),
+        module: module_path!(),
+        name: "is_failing",
+        signature: "is_failing() -> bool",
+        arity: 0,
+        erlang: "",
+        place: SourceLocation { file: file!(), line: line!(), column: column!(), written: (line!(), column!()) },
+        handler: Handler::Sync(|request| answer::<_, (), _>(is_failing, request)),
+    },
+];
+
+/// Sends a comment of this rank to the origin. Returns false if this process is not a rank.
+pub(crate) fn comment(text: &str) -> bool {
+    COMMENTS.get().map(|(rank, to)| to.send((*rank, text.to_owned()))).is_some()
+}
+
+/// Whether a panic or an error has occurred in this node. If so, the test body may be about to fail.
+pub(super) fn is_failing() -> bool {
+    panic::have_happened() || failure::has_been_made()
+}
+
+/// Runs the body of a test in this node. The job and the result are passed as bytes, to avoid compiling their types for
+/// every encoding that [`answer`] supports. One encoding is enough, because the origin and the node are the same build.
+pub(super) async fn run_rank(job: Vec<u8>) -> Vec<u8> {
+    let result = match codec::from_postcard(&job) {
+        Ok(job) => run(job).await,
+        Err(problem) => Err(failed(format!("cannot decode the rank's job: {problem}"))),
+    };
+    codec::encoded(&result)
+}
+
+/// Decodes the result of [`run_rank`].
+pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
+    codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
+}
+
+async fn run(job: Job) -> Result<(), RankError> {
+    let Some((test, body)) = find(&job) else {
+        return Err(failed(format!("this executable has no `everywhere` test `{}::{}`", job.module, job.name)));
+    };
+    // Each attempt boots new nodes, so `COMMENTS` is still unset.
+    let _ = COMMENTS.set((job.rank, job.comments.clone()));
+    let (done, outcome) = oneshot::channel();
+    let run = move || {
+        os::watch_this_thread();
+        on_own_thread(test, body, Rank::new(job.rank, job.names, job.homes), done);
+    };
+    if let Err(error) = threads::spawn(&test.path(), run) {
+        return Err(failed(format!("cannot start a thread for the test body: {error}")));
+    }
+    let outcome = outcome.await.unwrap_or_else(|_| Err(failed("the thread of the test body has finished".to_owned())));
+    if outcome.is_ok() {
+        // Only a rank that passed ends its scope. A failed rank reports at once, and the origin then stops its node.
+        scope::root().end("the test body has finished").await;
+    }
+    outcome
+}
+
+fn find(job: &Job) -> Option<(&'static Test, RankBody)> {
+    let test = TESTS.iter().find(|test| test.module == job.module && test.name == job.name)?;
+    match test.body {
+        Body::Everywhere(body) => Some((test, body)),
+        Body::Here(_) => None,
+    }
+}
+
+fn failed(text: String) -> RankError {
+    RankError::Failed { text, place: None, infrastructure: false, at: SystemTime::now() }
+}
+
+/// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
+/// calling thread. Returns the arguments for [`awaits::observed`].
+fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
+    let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
+    let (say, said) = mpsc::channel();
+    let (asked, said) = (Arc::clone(&look), Mutex::new(said));
+    let place = move || {
+        // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask the body's future
+        // at which `await` it is suspended.
+        thread.path().or_else(|| {
+            asked.notify_one();
+            said.lock().recv_timeout(PLACE).ok()?
+        })
+    };
+    // `RANK` is still unset, because a node runs only one rank of one test.
+    let _ = node::RANK.set((test.whole_path(), Box::new(place)));
+    (look, move |place| drop(say.send(place))) // The node may be ending.
+}
+
+fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<Result<(), RankError>>) {
+    let runtime = match test.runtime(false).build(os::watch_this_thread) {
+        Ok(runtime) => runtime,
+        // Sending fails, here and below, if the origin has stopped waiting for the result.
+        Err(error) => return drop(done.send(Err(failed(format!("cannot start the tokio runtime: {error}"))))),
+    };
+    let inputs = Inputs { rank: Some(rank), ..Inputs::default() };
+    let (look, say) = watch(test);
+    let body = Box::pin(async move { body(&inputs).await });
+    let result = catch_unwind(AssertUnwindSafe(|| drive(&runtime, awaits::observed(body, &look, say))));
+    let result = match result {
+        Ok(result) => result.map_err(returned),
+        Err(payload) => Err(match payload.downcast::<Skip>() {
+            Ok(skip) => RankError::Skipped { why: skip.0, at: SystemTime::now() },
+            Err(payload) => {
+                let (panic, at) = panic::caught_at(payload);
+                RankError::Panicked { panic, at }
+            }
+        }),
+    };
+    // Send the result before dropping the runtime, because the drop may take a long time.
+    drop(done.send(result));
+}
+
+/// Why the body did not pass, as its node reports it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) enum RankError {
+    Panicked { panic: RemotePanic, at: SystemTime },
+    Failed { text: String, place: Option<Location>, infrastructure: bool, at: SystemTime },
+    Skipped { why: String, at: SystemTime },
+}
+
+fn returned(error: BodyError) -> RankError {
+    let infrastructure = error.error().is_some_and(peer_node::Error::is_infrastructure);
+    let (text, place, at) = match error {
+        BodyError::Failed { text, location, at, .. } => (text, Some(location), at),
+        BodyError::Error(error) => (error.to_string(), None, SystemTime::now()),
+        BodyError::Other(text, at) => (text, None, at),
+    };
+    RankError::Failed { text, place, infrastructure, at }
+}

@@ -1,0 +1,192 @@
+//! The origin's side of an `everywhere` test: calls the body on each node, and finds the first failure.
+
+use std::time::Duration;
+
+use peer_base::diag::location::Location;
+use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::timeouts::{Deadline, NAMES, UNLIMITED};
+use peer_node::api::codec;
+use peer_node::api::mailbox::Mailbox;
+use peer_node::diag::error::Error;
+use peer_node::diag::panic::RemotePanic;
+use peer_report::problem::Problem;
+use peer_report::rank_failure::{RankCause, RankFailure};
+use peer_runtime::origin::call_name::CallName;
+use peer_runtime::origin::{Peer, attach, look_for_end};
+use peer_runtime::scope;
+use peer_runtime::scope::Scope;
+
+use super::node::{self, Comment, Job, RankError};
+use crate::declare::Test;
+
+/// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may
+/// have caused the first reported failure.
+const FIRST_CAUSE: Duration = Duration::from_secs(1);
+
+/// The name of the mailbox for the ranks' comments, chosen so that no test uses it by accident.
+const COMMENTS: &str = "peer: comments of ranks";
+
+/// The encoded result of a rank, or why its call failed.
+type RankResult = Result<Vec<u8>, Error>;
+
+/// The running and the failed ranks of a test.
+struct Ranks {
+    nodes: Vec<Peer>,
+    calls: Pending<(usize, RankResult)>,
+    running: Vec<usize>,
+    /// Each failure, with its panic, whose backtrace is still in the node.
+    failed: Vec<(RankFailure, Option<RemotePanic>)>,
+    comments: Mailbox<Comment>,
+    scope: Scope,
+}
+
+/// Runs the body of `test` on all `nodes` until all have passed or one has failed.
+pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Problem> {
+    let Some(scope) = scope::scope() else {
+        return Err(Problem::error("the `everywhere` test has no scope"));
+    };
+    let _barriers = OwnBarriers::new(&scope, nodes);
+    let mut ranks = Ranks::start(test, nodes, scope);
+    while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}
+    ranks.settle().await;
+    ranks.last_comments().await;
+    // Drop the pending calls. Otherwise the report would list each unfinished rank twice: as a running rank, and as a
+    // call in flight.
+    ranks.calls.clear();
+    match ranks.first_cause() {
+        None => Ok(()),
+        Some(RankFailure { cause: RankCause::Skipped, message, .. }) => Err(Problem::Skipped(message)),
+        Some(failed) => Err(Problem::Rank(Box::new(failed))),
+    }
+}
+
+impl Ranks {
+    fn start(test: &'static Test, nodes: &[Peer], scope: Scope) -> Self {
+        let comments = peer_node::node::route::mailbox::<Comment>(COMMENTS);
+        let names: Vec<String> = nodes.iter().map(Peer::node).collect();
+        // A node's `home` is the number that identifies its process in mailbox addresses. The node sent this number in
+        // its hello message.
+        let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();
+        let mut calls: Pending<_> = Vec::new();
+        for (rank, node) in nodes.iter().enumerate() {
+            let job = Job {
+                module: test.module.to_owned(),
+                name: test.name.to_owned(),
+                rank,
+                names: names.clone(),
+                homes: homes.clone(),
+                comments: comments.address(),
+            };
+            let shown = CallName { function: test.whole_path().into(), rank: Some(rank) };
+            let call = node.call_as(shown, node::run_rank, (codec::encoded(&job),)).timeout(UNLIMITED);
+            calls.push(Box::pin(async move { (rank, call.await) }));
+        }
+        let running = (0..nodes.len()).collect();
+        Self { nodes: nodes.to_vec(), calls, running, failed: Vec::new(), comments, scope }
+    }
+
+    /// Waits until one more rank has ended. Returns false if none is running or the deadline passes.
+    async fn next(&mut self, deadline: Deadline) -> bool {
+        loop {
+            tokio::select! {
+                biased;
+                // Poll comments first, because a rank sends its comments before its result.
+                Ok(said) = self.comments.recv_within(UNLIMITED) => self.take(said),
+                ended = io_thread::within(deadline, io_thread::next(&mut self.calls)) => {
+                    let Some(Some((rank, outcome))) = ended else { return false };
+                    self.ended(rank, outcome);
+                    return true;
+                }
+            }
+        }
+    }
+
+    fn take(&self, (rank, text): Comment) {
+        self.scope.comment(format!("rank {rank}: {text}"));
+    }
+
+    fn ended(&mut self, rank: usize, result: RankResult) {
+        self.running.retain(|other| *other != rank);
+        let node = &self.nodes[rank];
+        let of = |cause, message| RankFailure { rank, node: node.node(), cause, message, ..RankFailure::default() };
+        self.failed.push(match result.map(|result| node::result(&result)) {
+            Ok(Ok(())) => return self.scope.barriers().rank_leaves(&node.id().name, &node.node()),
+            Ok(Err(RankError::Panicked { mut panic, at })) => {
+                node.current().panic_received(panic.location());
+                attach(&node.current(), &mut panic);
+                let failure = of(RankCause::Panicked, panic.message().to_owned());
+                (RankFailure { at: Some(at), location: Location::parse(panic.location()), ..failure }, Some(panic))
+            }
+            Ok(Err(RankError::Failed { text, place: location, infrastructure: is_infrastructure, at })) => {
+                (RankFailure { at: Some(at), location, is_infrastructure, ..of(RankCause::Failed, text) }, None)
+            }
+            Ok(Err(RankError::Skipped { why, at })) => {
+                (RankFailure { at: Some(at), ..of(RankCause::Skipped, why) }, None)
+            }
+            Err(error) => match error.down_reason() {
+                // Omit the node's output, which the report shows elsewhere.
+                Some(reason) => (of(RankCause::Down, reason.to_string()), None),
+                None => (of(RankCause::Lost, error.to_string()), None),
+            },
+        });
+    }
+
+    /// After the first failure, waits for ranks that may have failed earlier but report later. Asks each running rank
+    /// whether it is failing, and waits only for those that say yes or do not answer.
+    async fn settle(&mut self) {
+        if self.failed.is_empty() {
+            return;
+        }
+        let deadline = Deadline::after(FIRST_CAUSE);
+        let mut questions: Pending<_> = Vec::new();
+        for &rank in &self.running {
+            let question = self.nodes[rank].call_as(CallName::of("end of a rank"), node::is_failing, ());
+            questions.push(Box::pin(async move { (rank, question.timeout(FIRST_CAUSE).await) }));
+        }
+        let mut suspects = Vec::new();
+        while let Some(Some(answer)) = io_thread::within(deadline, io_thread::next(&mut questions)).await {
+            match answer {
+                (_, Ok(false)) => {}
+                (rank, _) => suspects.push(rank),
+            }
+        }
+        while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {}
+        // Wait longer for nodes that have crashed: their exit is reported only after their stack frames have been
+        // symbolized.
+        let named = Deadline::after(NAMES);
+        while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].current())) && self.next(named).await {}
+    }
+
+    async fn last_comments(&mut self) {
+        while let Ok(said) = self.comments.recv_within(std::time::Duration::ZERO).await {
+            self.take(said);
+        }
+    }
+
+    /// Returns the first failure. A skip counts only if nothing failed.
+    fn first_cause(&mut self) -> Option<RankFailure> {
+        self.failed.sort_by_key(|(failure, _)| failure.order());
+        let mut failed = self.failed.drain(..);
+        let (mut first, panic) = failed.next()?;
+        self.scope.panics().keep_remote(panic);
+        first.then = failed.map(|(other, _)| format!("{}, {}", other.subject(), other.reason())).collect();
+        first.running = self.running.clone();
+        Some(first)
+    }
+}
+
+/// While this guard exists, only the ranks take part in the test's barriers.
+struct OwnBarriers(Scope);
+
+impl OwnBarriers {
+    fn new(scope: &Scope, nodes: &[Peer]) -> Self {
+        scope.barriers().restrict(Some(nodes.iter().map(|node| node.id().name.to_string()).collect()));
+        Self(scope.clone())
+    }
+}
+
+impl Drop for OwnBarriers {
+    fn drop(&mut self) {
+        self.0.barriers().restrict(None);
+    }
+}

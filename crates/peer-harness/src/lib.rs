@@ -1,0 +1,49 @@
+//! Implementation detail of the `peer` crate: the test harness.
+//!
+//! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
+//!
+//! The core modules are layered in this order: `declare`, `outcome`, `event`, `plan`, `run`. None of them imports a
+//! later one. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test` supports the
+//! tests that libtest runs itself, and `ending` cleans up at process exit.
+
+mod awaits;
+#[cfg(feature = "harness")]
+mod bundle;
+#[cfg(feature = "harness")]
+mod cli;
+pub mod declare;
+mod ending;
+pub mod event;
+mod everywhere;
+pub mod outcome;
+mod plain_test;
+mod plan;
+#[cfg(feature = "harness")]
+mod quit;
+mod registration;
+mod report;
+pub mod rerun;
+pub mod run;
+mod runner;
+mod running;
+mod settings;
+mod skip;
+mod stock;
+
+pub use declare::{Member, Rank, TestStatus};
+pub use skip::{comment, skip};
+
+/// Everything of this crate that generated code uses. Not public API: it changes without notice.
+#[doc(hidden)]
+pub mod private {
+    pub use peer_report::verdict::ShouldPanic;
+
+    #[cfg(feature = "harness")]
+    pub use crate::cli::main;
+    pub use crate::declare::{
+        Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
+        Moment, Repeat, Requirement, Returned, Role, TESTS, Test, Until, ended, outcome, run, synchronous,
+    };
+    pub use crate::skip::ct_peer_or_skip;
+    pub use crate::stock::run_test;
+}

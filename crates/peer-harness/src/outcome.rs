@@ -1,0 +1,15 @@
+//! The outcomes of tests and hooks, as data.
+
+mod attempt;
+mod collect;
+mod errors;
+mod finished;
+mod incidents;
+mod node_panics;
+mod peers;
+
+pub use attempt::AttemptOutcome;
+pub(crate) use errors::{claim_panic, not_booted, returned};
+pub(crate) use finished::{Finished, Subject};
+pub(crate) use incidents::{Consequences, Ended};
+pub(crate) use peers::Peers;

@@ -1,0 +1,179 @@
+//! Collects how one attempt of a test or a hook ended, from its scope and its peers.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant, SystemTime};
+
+use peer_inspect::Connection;
+use peer_report::cause::first_cause::FirstCause;
+use peer_report::facts::replay::Replay;
+use peer_report::facts::timeline::TestActivity;
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
+use peer_runtime::faults::session::NetworkReport;
+use peer_runtime::origin::Snapshot;
+use peer_runtime::scope;
+use peer_runtime::scope::{Attachment, Scope};
+
+use super::collect::Failure;
+use super::peers::Peers;
+#[cfg(feature = "harness")]
+use crate::bundle;
+use crate::rerun;
+
+/// An attempt whose evidence is still being collected.
+#[derive(Default)]
+pub struct AttemptOutcome {
+    pub attempt: Attempt,
+    pub(crate) peers: Peers,
+    /// The time at which the body failed.
+    pub(crate) failed_at: Option<Instant>,
+    /// The value of `PEER_SEED` that reproduces the attempt's faults.
+    pub seed: Option<u64>,
+    /// Whether the network traffic report has already been added to the comments and attachments.
+    has_network_report: bool,
+    pub contents: Contents,
+}
+
+/// The contents of the files for a bundle. A report only lists them.
+#[derive(Default)]
+pub struct Contents {
+    pub attachments: Vec<Attachment>,
+    /// The files of the nodes, as they were at the failure.
+    #[cfg(feature = "harness")]
+    pub(crate) files: Option<bundle::Files>,
+}
+
+impl From<Attempt> for AttemptOutcome {
+    fn from(attempt: Attempt) -> Self {
+        Self { attempt, ..Self::default() }
+    }
+}
+
+impl AttemptOutcome {
+    pub(crate) fn new(problem: Option<Problem>, took: Duration, peers: Peers) -> Self {
+        Self { peers, ..Attempt { problem, took, ..Attempt::default() }.into() }
+    }
+
+    /// Copies the nodes' files for the bundle. Later calls do not copy the files again.
+    pub(crate) fn keep_files(&mut self, scope: &Scope) {
+        self.keep_traffic(scope);
+        self.contents.attachments = scope.attachments();
+        self.attempt.bundle.test = scope.lane().entries(scope.since());
+        self.seed = scope.network().seed();
+        if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
+            let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
+            self.attempt.bundle.replay = Some(Replay { variable, file, command, can_shrink: false });
+            self.seed = Some(seed);
+        }
+        #[cfg(feature = "harness")]
+        if self.contents.files.is_none() && bundle::is_wanted() && !self.attempt.is_skip() {
+            let peers = scope.and_outer().flat_map(Scope::peers).chain(scope.shared_peers());
+            let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
+            let groups = scope.outer().iter().filter_map(Scope::directory);
+            self.contents.files = Some(bundle::Files::copy(scope.directory(), groups, &nodes));
+        }
+    }
+
+    fn keep_traffic(&mut self, scope: &Scope) {
+        if self.has_network_report || self.attempt.is_skip() {
+            return;
+        }
+        // Ignore the error: the loss of the network switch is reported separately.
+        let NetworkReport { doubts, traffic, files } = scope.network().report(true).unwrap_or_default();
+        self.has_network_report = true;
+        self.attempt.comments.extend(doubts.iter().map(ToString::to_string).chain(traffic));
+        files.into_iter().for_each(|(name, content)| scope.attach(name, content));
+    }
+
+    /// Collects the evidence for the cause of the problem from the peers and their output. Adds comments about what could
+    /// not be inspected.
+    pub(crate) fn diagnose(&mut self, scope: &Scope, failed_at: Instant) {
+        let Self { attempt, peers, .. } = self;
+        let Some(problem) = &attempt.problem else { return };
+        self.failed_at = Some(failed_at);
+        if !problem.may_have_cause() {
+            return;
+        }
+        let evidence = Failure { scope, peers, output: &attempt.output, problem, at: failed_at }.evidence();
+        let symptom = attempt.evidence.insert(evidence).symptom.clone();
+        let (cause, nodes) = (attempt.diagnosis().cause, peers.stacks.nodes());
+        // Each node's `notes` say what could not be inspected when its stacks were captured. Add the notes to the
+        // report's comments only if the test timed out and the diagnosis found no source line. In all other cases, only
+        // the bundle contains them.
+        if symptom.has_waited && cause.as_ref().and_then(FirstCause::head).is_none_or(|head| head.sites().is_empty()) {
+            attempt.comments.extend(nodes.iter().flat_map(|node| node.notes.clone()).collect::<BTreeSet<_>>());
+        }
+        // A source line in the diagnosis does not replace this comment: with the missing names, the diagnosis might
+        // have found a deadlock behind that line.
+        if symptom.has_waited {
+            let unrecognised: BTreeSet<_> = nodes.iter().flat_map(|node| &node.unrecognised).collect();
+            attempt.comments.extend(unrecognised.iter().map(ToString::to_string));
+        }
+        if !attempt.has_proof() && symptom.is_lost_connection {
+            attempt.comments.extend(scope::stale_handles());
+        }
+    }
+
+    /// Adds the output that other tests' peers printed between the start of this attempt and its failure.
+    pub(crate) fn add_shared_output(&mut self, scope: &Scope) {
+        let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
+        self.attempt.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
+        // The sort is stable, so lines with the same timestamp keep their order.
+        self.attempt.output.sort_by_key(|line| line.at);
+    }
+
+    /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
+    pub(crate) fn note_tracing(&mut self) {
+        self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
+    }
+
+    /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
+    pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
+        let since = self.peers.since.unwrap_or_else(Instant::now);
+        let time = |at: Instant| at.saturating_duration_since(since);
+        // After a timeout, the recorded failure time is too late, because it is taken after the stacks have been
+        // captured. The snapshots are taken before the stacks.
+        let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min().map(time);
+        self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
+        self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
+        self.attempt.nodes = self.peers.described();
+        if has_failed {
+            self.add_bundle_facts(since);
+        }
+        (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
+    }
+
+    fn add_bundle_facts(&mut self, since: Instant) {
+        let Self { attempt: Attempt { bundle: facts, nodes, took, .. }, peers, contents, .. } = self;
+        let time = |at: Instant| at.saturating_duration_since(since);
+        facts.started = Some(SystemTime::now() - peers.since.map_or(*took, |since| since.elapsed()));
+        (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.awaits.clone());
+        facts.attachments = contents.attachments.iter().map(|(name, _)| name.clone()).collect();
+        for Connection { node, port, seen: [first, last], unanswered_since } in peers.stacks.connections() {
+            let (at, unanswered) =
+                (time(unanswered_since.map_or(*first, |sent| sent.min(*first))), unanswered_since.map(time));
+            let (node, took) = (node.clone(), time(*last).saturating_sub(at));
+            facts.test.extend((*last >= since).then_some(TestActivity::Connection {
+                at,
+                took,
+                node,
+                port: *port,
+                unanswered,
+            }));
+        }
+        #[cfg(feature = "harness")]
+        if bundle::is_wanted() {
+            let (entries, seen) =
+                contents.files.as_ref().map(|it| (&it.entries[..], &it.cores[..])).unwrap_or_default();
+            facts.files = entries.to_vec();
+            for (node, peer) in
+                nodes.own.iter_mut().chain(&mut nodes.of_groups).chain(&mut nodes.shared).zip(peers.listed())
+            {
+                let footprint = peer.footprint();
+                (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_of_workspace);
+                node.limits = peers.readings.get(peer.name()).cloned();
+                facts.cores.extend(bundle::cores::find(&footprint, seen));
+            }
+        }
+    }
+}

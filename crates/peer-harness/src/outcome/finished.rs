@@ -1,0 +1,84 @@
+//! Turns the attempts of a test or a hook into its report.
+
+use peer_base::diag::location::Location;
+use peer_node::protocol::registry::SourceLocation;
+use peer_report::problem::Problem;
+use peer_report::report::{Attempt, Declaration, Report, Unit};
+use peer_report::verdict::Verdict;
+
+use super::attempt::{AttemptOutcome, Contents};
+use crate::declare::{Hook, Test};
+use crate::plan::before_in_sequence;
+use crate::rerun::Ignored;
+use crate::{rerun, runner};
+
+/// What has finished.
+#[derive(Clone, Copy)]
+pub(crate) enum Subject {
+    Test(&'static Test),
+    Hook,
+    PlainTest,
+}
+
+/// The result of one round of a test, or of a hook that did not pass. It refers to no peer.
+pub(crate) struct Finished {
+    pub(crate) report: Report,
+    /// The files for the bundle of the last attempt.
+    pub(crate) contents: Contents,
+}
+
+impl Finished {
+    /// Creates the result of a test or a hook that has a single round.
+    pub(crate) fn new(name: &str, subject: Subject, verdict: Verdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
+        let last = outcomes.pop();
+        let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| rerun(name, subject, last.seed));
+        let (last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
+        let attempts: Vec<_> = outcomes.into_iter().map(|earlier| earlier.attempt).chain(last).collect();
+        let unit = match subject {
+            Subject::Test(test) => Unit::Test(declaration(test, verdict.is_ok())),
+            Subject::Hook => Unit::Hook,
+            Subject::PlainTest => Unit::PlainTest,
+        };
+        let own = matches!(subject, Subject::Hook).then_some(name);
+        let hooks = own.into_iter().chain(attempts.iter().flat_map(failed_hooks));
+        let hooks = hooks.filter_map(|hook| Some((hook.to_owned(), location(&Hook::find(hook)?.place)))).collect();
+        let (name, attempt) = (name.to_owned(), attempts.len().max(1));
+        let report = Report { name, unit, verdict, attempts, attempt, round: 1, rounds: 1, hooks, rerun };
+        Self { report, contents: contents.unwrap_or_default() }
+    }
+
+    pub(crate) fn in_round(self, round: u32, rounds: u32) -> Self {
+        Self { report: Report { round, rounds, ..self.report }, ..self }
+    }
+}
+
+fn declaration(test: &'static Test, is_ok: bool) -> Declaration {
+    Declaration {
+        location: location(&test.place),
+        should_panic: test.should_panic,
+        retries: test.retries,
+        is_ignored: test.ignore.is_some(),
+        left_out: if !is_ok && runner::is_process_per_test() { before_in_sequence(test) } else { 0 },
+    }
+}
+
+fn location(place: &SourceLocation) -> Location {
+    Location { file: place.file.to_owned(), line: place.line, column: Some(place.column) }
+}
+
+/// The paths of the hooks that failed after the body of the test.
+fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
+    let first = if let Some(Problem::End { hook, .. }) = &attempt.problem { Some(hook) } else { None };
+    first.into_iter().chain(attempt.later.iter().map(|(hook, _)| hook)).map(String::as_str)
+}
+
+/// The command that reruns a test. Returns `None` for a hook, and for a test that depends on earlier tests in its
+/// sequence.
+fn rerun(name: &str, subject: Subject, seed: Option<u64>) -> Option<String> {
+    let ignored = match subject {
+        Subject::Test(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => Ignored::of(test),
+        Subject::PlainTest => Ignored::of_plain_test(),
+        _ => return None,
+    };
+    rerun::with_variables(name, ignored, seed)
+}

@@ -1,0 +1,154 @@
+//! Turns the judged incidents of a scope into a problem and the lines of warnings.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use peer_report::problem::{Crash, Problem};
+use peer_runtime::api::incident::{Incident, Judged};
+use peer_runtime::api::unexpected_exit::UnexpectedExit;
+use peer_runtime::api::verdict::Verdict;
+use peer_runtime::api::warning::Warning;
+use peer_runtime::diag::foreign::crashes::Kind;
+
+/// The maximum number of lines for each kind of warning.
+const SHOWN: usize = 10;
+
+/// How the code of a test or a hook has ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Ended {
+    Passed,
+    Skipped,
+    Failed,
+}
+
+/// What the incidents add to a result.
+#[derive(Default)]
+pub(crate) struct Consequences {
+    /// Replaces a pass or a skip.
+    pub(crate) problem: Option<Problem>,
+    /// The lines to print. After a failure, these are only the incidents that its report does not show otherwise.
+    pub(crate) warnings: Vec<String>,
+}
+
+impl Consequences {
+    pub(crate) fn of(mut incidents: Vec<Judged>, ended: Ended) -> Self {
+        if ended == Ended::Failed {
+            incidents.retain(is_missing_in_report);
+            return Self { problem: None, warnings: lines(&incidents) };
+        }
+        let mut crashes: Vec<_> = incidents.extract_if(.., |it| it.verdict == Verdict::Fails(None)).collect();
+        incidents.retain(|it| match &it.incident {
+            Incident::Printed(printed) if printed.is_fatal.load(Ordering::Acquire) => crashes.is_empty(),
+            _ => ended == Ended::Passed && crashes.is_empty() || !it.kind().is_some_and(Warning::is_about_pass),
+        });
+        let problem = if crashes.is_empty() {
+            forbidden(incidents.extract_if(.., |it| it.fails()).collect())
+        } else {
+            let exit = |it: Judged| if let Incident::Exit(exit) = it.incident { Some(exit) } else { None };
+            let mut exits: Vec<Arc<_>> = crashes.drain(..).filter_map(exit).collect();
+            exits.sort_by_key(|exit| exit.at);
+            let crash = |exit: Arc<UnexpectedExit>| Crash {
+                text: exit.to_string(),
+                location: exit.location().cloned(),
+                was_stopping: exit.was_stopping(),
+            };
+            Some(Problem::UnnoticedCrash(exits.into_iter().map(crash).collect()))
+        };
+        Self { problem, warnings: lines(&incidents) }
+    }
+
+    /// Returns the lines for what the peers of a group did during one of its tests. The group answers for these.
+    pub(crate) fn of_group(mut incidents: Vec<Judged>, ended: Ended) -> Vec<String> {
+        incidents.retain(|it| match ended {
+            Ended::Failed => is_missing_in_report(it),
+            Ended::Passed | Ended::Skipped => it.kind().is_some_and(|kind| !kind.is_about_pass()),
+        });
+        lines(&incidents)
+    }
+}
+
+fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
+    let leak = |it: &Judged| if let Incident::Leak(leak) = &it.incident { Some(leak.clone()) } else { None };
+    let mut kinds: Vec<_> = warnings.iter().filter_map(Judged::kind).collect();
+    kinds.sort_by_key(|kind| *kind as u32);
+    kinds.dedup();
+    match kinds[..] {
+        [] => None,
+        [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
+        _ => Some(Problem::Warned { lines: lines(&warnings), hint: Warning::hint(&kinds) }),
+    }
+}
+
+/// The report of a failure has its own account of exits, Rust panics and leaks.
+fn is_missing_in_report(judged: &Judged) -> bool {
+    match &judged.incident {
+        Incident::Printed(printed) => {
+            !printed.is_fatal.load(Ordering::Acquire) && printed.report().is_some_and(|it| it.kind != Kind::Panic)
+        }
+        _ => matches!(judged.kind(), Some(Warning::Child | Warning::Inspection | Warning::Answer)),
+    }
+}
+
+/// Returns a line for each distinct incident, up to a limit for each kind.
+fn lines(incidents: &[Judged]) -> Vec<String> {
+    // Repetitions of a printed report may differ in a port or an id. Their line has their number.
+    let key = |it: &Judged| match &it.incident {
+        Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
+        _ => None,
+    };
+    // Read each key only once, because more output can change a report.
+    let (keys, mut repetitions) = (incidents.iter().map(key).collect::<Vec<_>>(), HashMap::new());
+    keys.iter().flatten().for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
+    let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
+    for (incident, key) in incidents.iter().zip(keys) {
+        let line = incident.to_string();
+        let times = key.as_ref().map(|key| repetitions[key]).filter(|times| *times > 1);
+        if seen.insert(key.unwrap_or_else(|| line.clone()))
+            && *counts.entry(incident.kind()).and_modify(|count| *count += 1).or_insert(1) <= SHOWN
+        {
+            lines.push(line + &times.map(|times| format!(" (at least {times} times)")).unwrap_or_default());
+        }
+    }
+    let left_out = seen.len() - lines.len();
+    lines.extend((left_out > 0).then(|| format!("{left_out} more lines like these are left out")));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_runtime::api::incidents::Incidents;
+    use peer_runtime::api::warning::Policy;
+    use peer_runtime::diag::caveat::{Doubt, Escalation};
+
+    use super::*;
+
+    fn consequences(is_strict: bool, ended: Ended, faults: usize) -> Consequences {
+        let incidents = Incidents::new(Policy { is_strict, ..Policy::default() });
+        incidents.raise(Doubt::NoTraffic("cut".to_owned())).withdraw();
+        for number in (0..faults).chain(0..faults) {
+            incidents.raise(Doubt::NoTraffic(number.to_string()));
+        }
+        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended });
+        Consequences::of(incidents.settle(|_| false), ended)
+    }
+
+    #[test]
+    fn a_flood_of_one_kind_hides_no_other_kind() {
+        let warnings = consequences(false, Ended::Passed, 100).warnings;
+        assert_eq!(warnings[0], "the fault `0` met no traffic");
+        assert!(warnings[SHOWN].contains("SIGKILL"), "{warnings:?}");
+        assert_eq!(warnings[SHOWN + 1..], ["90 more lines like these are left out"]);
+    }
+
+    #[test]
+    fn a_skipped_test_answers_for_its_peers_but_not_for_its_checks() {
+        let kinds = |ended| match consequences(true, ended, 1).problem {
+            Some(Problem::Warned { kinds, .. }) => kinds,
+            _ => Vec::new(),
+        };
+        assert_eq!(kinds(Ended::Passed), [Warning::Stop, Warning::Fault]);
+        assert_eq!(kinds(Ended::Skipped), [Warning::Stop]);
+        assert_eq!(kinds(Ended::Failed), []);
+    }
+}

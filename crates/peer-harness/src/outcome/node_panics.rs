@@ -1,0 +1,142 @@
+//! Collects the panics in the nodes of a failed test. There are two sources: the panics that the nodes have printed or
+//! logged, and the lists that the nodes return on request.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant, SystemTime};
+
+use peer_base::diag::backtrace::users_location;
+use peer_base::diag::location::Location;
+use peer_base::diag::stack_frame::is_users_file;
+use peer_base::util::timeouts::Deadline;
+use peer_inspect::Stacks;
+use peer_node::diag::panic::{self, LIST, Listed};
+use peer_report::facts::line::Line;
+use peer_report::foreign::printed_panic;
+use peer_runtime::diag::foreign::crashes::Report;
+use peer_runtime::origin::Snapshot;
+use peer_runtime::scope::Scope;
+use peer_runtime::util::cargo;
+
+/// How long the nodes of a failed test may take to list their panics.
+const PANIC_LIST: Duration = Duration::from_millis(500);
+
+/// A panic in a Rust peer.
+#[derive(Clone, Debug)]
+pub(super) struct NodePanic {
+    pub(super) at: Instant,
+    pub(super) node: String,
+    /// `file:line:column`.
+    pub(super) location: String,
+    /// The first line of the message.
+    pub(super) message: String,
+    /// Whether a caller received it as an error.
+    is_received: bool,
+}
+
+/// The information that the nodes returned when they were asked about their panics.
+#[derive(Clone, Default)]
+pub(crate) struct NodePanics {
+    /// Panics that were not printed in the usual form, because the server installed its own panic hook.
+    unprinted: Vec<NodePanic>,
+    /// The node name and source location of each panic that the node's program caught.
+    caught: BTreeSet<(String, String)>,
+    /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
+    /// code.
+    callers: Vec<(String, String, Location)>,
+}
+
+impl NodePanics {
+    /// Asks the nodes that are still running for their panics.
+    pub(super) fn ask<'a>(scope: &Scope, peers: impl Iterator<Item = &'a Snapshot>, deadline: Deadline) -> Self {
+        let (mut all, printed) = (Self::default(), printed(scope));
+        for peer in peers {
+            let (node, asked) = (peer.name(), SystemTime::now());
+            let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
+            let mut numbers = Vec::new();
+            for Listed { number, age, location, message } in list.lines().filter_map(|line| Listed::parse(line, asked))
+            {
+                numbers.push((location, number));
+                if let Some(at) = Instant::now().checked_sub(age)
+                    && !printed.iter().any(|it| it.node == node && it.location == location)
+                {
+                    all.unprinted.push(NodePanic {
+                        at,
+                        node: node.into(),
+                        location: location.into(),
+                        message: message.into(),
+                        is_received: scope.and_outer().any(|it| it.incidents().has_received(node, location)),
+                    });
+                }
+            }
+            let unknown = all.of_test(scope, false).into_iter().filter(|panic| panic.node == node);
+            for location in unknown.map(|panic| panic.location).collect::<BTreeSet<_>>() {
+                if peer.has_caught(&location, deadline) {
+                    all.caught.insert((node.into(), location));
+                } else if let Some((_, number)) =
+                    numbers.iter().rfind(|(at, _)| *at == location).filter(|_| is_in_library(&location))
+                {
+                    let root = cargo::workspace_root().unwrap_or_default();
+                    let caller = users_location(&peer.backtrace(*number, deadline), &root.to_string_lossy());
+                    all.callers.extend(caller.map(|caller| (node.into(), location, caller)));
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error
+    /// are included only if `with_received` is true.
+    pub(super) fn of_test(&self, scope: &Scope, with_received: bool) -> Vec<NodePanic> {
+        let mut all = printed(scope);
+        // Avoid duplicates. A node may have listed a panic before the origin read that panic in the node's output. The
+        // panic is then in both `self.unprinted` and `all`.
+        let is_new = |all: &[NodePanic], it: &NodePanic| {
+            let is_same = |known: &NodePanic| known.location.split(':').take(2).eq(it.location.split(':').take(2));
+            !all.iter().any(|known| known.node == it.node && known.at >= scope.since() && is_same(known))
+        };
+        all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
+        all.retain(|it| with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at));
+        all.retain(|it| it.at >= scope.since() && !self.caught.contains(&(it.node.clone(), it.location.clone())));
+        all.sort_by_key(|panic| panic.at);
+        all
+    }
+
+    /// Finds the line in the user's code that called the library in which `panic` happened.
+    pub(super) fn caller(&self, panic: &NodePanic, output: &[Line], stacks: &Stacks) -> Caller {
+        let NodePanic { node, location, .. } = panic;
+        if !is_in_library(location) {
+            return Caller::default();
+        }
+        let lines = output.iter().filter(|line| line.node == *node).map(|line| line.text.as_str());
+        let backtrace = printed_panic::lines_behind(lines, location);
+        let asked =
+            self.callers.iter().find(|(of, at, _)| of == node && at == location).map(|(.., caller)| caller.clone());
+        let caller = asked.or_else(|| users_location(&backtrace, stacks.root(node).unwrap_or_default()));
+        let has_backtrace = printed_panic::has_backtrace(&backtrace) || backtrace.contains(panic::BACKTRACE_OF);
+        Caller { lacks_backtrace: caller.is_none() && !has_backtrace, location: caller }
+    }
+}
+
+/// The user code that called the library in which a panic happened.
+#[derive(Default)]
+pub(super) struct Caller {
+    pub(super) location: Option<Location>,
+    /// Whether the caller is unknown and the node has printed no backtrace. A backtrace would reveal the caller.
+    pub(super) lacks_backtrace: bool,
+}
+
+fn is_in_library(location: &str) -> bool {
+    Location::parse(location).is_some_and(|it| it.file.ends_with(".rs") && !is_users_file(&it.file, ""))
+}
+
+/// Returns the panics that the peers of `scope` and of its groups have printed.
+fn printed(scope: &Scope) -> Vec<NodePanic> {
+    let all = scope.and_outer().flat_map(|scope| scope.incidents().printed());
+    all.filter_map(|printed| {
+        let (Report { location, message, .. }, at) = (printed.report()?, printed.at);
+        let is_received = printed.is_received.load(Ordering::Acquire);
+        Some(NodePanic { at, node: printed.node.to_string(), location: location?, message, is_received })
+    })
+    .collect()
+}

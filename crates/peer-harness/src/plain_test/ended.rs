@@ -1,0 +1,170 @@
+//! Stores the evidence of finished plain tests until the process exits.
+
+use std::path::{Path, PathBuf};
+
+use peer_base::util::mutex::Mutex;
+use peer_report::problem::Problem;
+use peer_runtime::scope::Scope;
+
+use super::evidence;
+use crate::event::Note;
+use crate::outcome::AttemptOutcome;
+use crate::report;
+use crate::report::PlainReport;
+
+/// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
+/// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
+const UNDECIDED_BYTES: u64 = 256 << 20;
+
+pub(super) struct Ended {
+    pub(super) scope: Scope,
+    /// Whether this process runs no other test.
+    pub(super) is_alone: bool,
+    /// The reports that have already been printed for the test, oldest first.
+    pub(super) reports: Vec<PlainReport>,
+    /// The outcome of the test. Its `problem` is set if the test seems to have failed after the last entry of
+    /// `reports`.
+    pub(super) outcome: AttemptOutcome,
+    /// The crash that fails the run, or the warnings that do so in strict mode.
+    pub(super) crash: Option<Problem>,
+    /// The lines to print if the test has passed.
+    pub(super) warnings: Vec<String>,
+    /// The lines to print if the test has failed.
+    pub(super) remarks: Vec<String>,
+}
+
+struct Waiting {
+    tests: Vec<Ended>,
+    /// The total size of the directories that count towards [`UNDECIDED_BYTES`].
+    bytes: u64,
+}
+
+static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 0 });
+
+/// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
+pub(super) fn add(mut test: Ended) {
+    let scope = test.scope.clone();
+    if !test.seems_failed() {
+        test.remarks.clear();
+        print_warnings(&scope, std::mem::take(&mut test.warnings));
+    }
+    let may_get_report = test.is_alone || test.outcome.attempt.problem.is_some() || test.crash.is_some();
+    // If the test seems to have failed and used other hosts, do not call `forget_peers` below. Only the scope's records
+    // of its peers contain the peers' directories on the other hosts.
+    if may_get_report || test.seems_failed() && scope.has_other_hosts() {
+        return WAITING.lock().tests.push(test);
+    }
+    test.outcome = AttemptOutcome::default();
+    // Free the output, unless a peer outlives the test and may still print.
+    if !scope.is_needed() {
+        scope.output(&[], true);
+    }
+    if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
+        WAITING.lock().tests.push(test);
+    } else {
+        report::print_cleared(scope.name(), scope.clear(true));
+    }
+    scope.forget_peers();
+}
+
+fn print_warnings(scope: &Scope, lines: Vec<String>) {
+    lines.into_iter().for_each(|line| report::print_note(scope.name(), &Note::Caveat(line)));
+}
+
+/// Adds the size of `directory` to the total, unless that would exceed [`UNDECIDED_BYTES`]. Returns whether the
+/// directory fits.
+fn reserve(directory: &Path) -> bool {
+    let size = size_of_files(directory);
+    let mut waiting = WAITING.lock();
+    let fits = waiting.bytes.saturating_add(size) <= UNDECIDED_BYTES;
+    waiting.bytes += if fits { size } else { 0 };
+    fits
+}
+
+fn size_of_files(directory: &Path) -> u64 {
+    let size = |entry: std::fs::DirEntry| match entry.metadata() {
+        Ok(found) if found.is_dir() => size_of_files(&entry.path()),
+        Ok(found) => found.len(),
+        Err(_) => 0,
+    };
+    std::fs::read_dir(directory).into_iter().flatten().flatten().map(size).fold(0, u64::saturating_add)
+}
+
+/// Whether any finished plain test has panicked or printed a `Failure`.
+pub(crate) fn any_seems_failed() -> bool {
+    WAITING.lock().tests.iter().any(Ended::seems_failed)
+}
+
+/// Whether a finished plain test has a crash that fails the run.
+pub(crate) fn any_has_crash() -> bool {
+    WAITING.lock().tests.iter().any(|test| test.crash.is_some())
+}
+
+/// Prints the reports that have not been printed yet, and removes the tests' directories if the run `has_passed`.
+/// A run fails if libtest has failed a test, which is `has_failed_test`, or because of a crash.
+pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
+    let tests = std::mem::take(&mut WAITING.lock().tests);
+    let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
+    let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };
+    let text = format!(
+        "the run failed, so the plain tests without a report keep their directories in {}; to get a report for a test \
+         that returned an error, run that test alone with `--exact`",
+        parent.display()
+    );
+    report::print_note("", &Note::Problem(text));
+}
+
+impl Ended {
+    fn seems_failed(&self) -> bool {
+        !self.reports.is_empty() || self.outcome.attempt.problem.is_some()
+    }
+
+    /// Reports the test if it has failed or has a crash, and clears its scope. Returns the directory that the test
+    /// keeps in a failed run, unless a report names it.
+    fn conclude(mut self, has_failed_test: bool, has_passed: bool) -> Option<PathBuf> {
+        let scope = self.scope.clone();
+        // The failure of a test that runs alone needs no sign. But its crash explains more than an unknown error.
+        let has_failed = has_failed_test && (self.seems_failed() || self.is_alone && self.crash.is_none());
+        let has_report = has_failed || self.crash.is_some();
+        print_warnings(&scope, std::mem::take(if has_failed { &mut self.remarks } else { &mut self.warnings }));
+        if has_report {
+            self.report(has_failed);
+        } else {
+            self.reports.iter().for_each(PlainReport::withdraw);
+        }
+        let cleared = scope.clear(has_passed);
+        scope.forget_peers();
+        match cleared {
+            Ok(kept) if !has_passed => kept.filter(|_| !has_report),
+            cleared => {
+                report::print_cleared(scope.name(), cleared);
+                None
+            }
+        }
+    }
+
+    fn report(self, has_failed: bool) {
+        let is_silent = !self.seems_failed() && evidence::is_worth_a_report(&self.outcome);
+        let Self { scope, mut reports, mut outcome, crash, .. } = self;
+        match crash {
+            Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
+            Some(Problem::Warned { .. }) => {}
+            // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
+            // crash may also have happened after that report was written.
+            Some(crash) if !outcome.attempt.has_proof() => {
+                report::print_note(scope.name(), &Note::Problem(crash.to_string()))
+            }
+            None if is_silent => {
+                let error = Problem::error("see libtest's output for the reason");
+                outcome = evidence::with_problem(&scope, outcome, error);
+            }
+            _ => {}
+        }
+        if outcome.attempt.problem.is_some() {
+            let report = PlainReport::new(scope.name(), outcome);
+            report.print();
+            reports.push(report);
+        }
+        reports.last().into_iter().for_each(PlainReport::confirm);
+    }
+}

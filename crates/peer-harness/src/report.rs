@@ -1,0 +1,57 @@
+//! Reports for people and for programs. No other module of the harness prints.
+//!
+//! Under `peer::main!()`, one thread receives the events of the run and owns all reporters ([`start`]). Under stock
+//! libtest, each test's own thread prints the events ([`Libtest`]).
+
+#[cfg(feature = "harness")]
+mod bundle;
+mod exit_guard;
+#[cfg(feature = "harness")]
+mod human;
+#[cfg(feature = "harness")]
+mod json;
+#[cfg(feature = "junit")]
+mod junit;
+mod libtest;
+#[cfg(feature = "harness")]
+mod libtest_json;
+mod live;
+#[cfg(feature = "harness")]
+mod message;
+#[cfg(feature = "harness")]
+mod nextest;
+mod notes;
+mod plain;
+mod plain_test;
+#[cfg(feature = "harness")]
+mod progress;
+#[cfg(feature = "harness")]
+mod reporter;
+#[cfg(feature = "harness")]
+mod running;
+#[cfg(feature = "harness")]
+mod settings;
+#[cfg(feature = "harness")]
+mod terminal;
+mod uncaptured;
+
+#[cfg(feature = "harness")]
+pub(crate) use exit_guard::ExitGuard;
+pub(crate) use exit_guard::{arm as guard_exits, fail_process};
+pub(crate) use libtest::Libtest;
+pub(crate) use live::{flush as flush_live, sink as live_sink};
+pub(crate) use plain::problems;
+pub(crate) use plain_test::{PlainReport, print_captured};
+#[cfg(feature = "harness")]
+pub(crate) use reporter::list;
+#[cfg(feature = "harness")]
+pub(crate) use reporter::print;
+#[cfg(feature = "harness")]
+pub(crate) use reporter::start;
+#[cfg(feature = "harness")]
+pub(crate) use running::print_running;
+#[cfg(feature = "harness")]
+pub(crate) use settings::Format;
+#[cfg(feature = "harness")]
+pub(crate) use settings::ReportSettings;
+pub(crate) use uncaptured::{print_cleared, print_note};

@@ -1,0 +1,150 @@
+//! Writes a bundle, which is a directory of evidence, for each failed attempt. Also lists all results in the index of
+//! the run.
+
+use std::collections::HashMap;
+use std::path::PathBuf;
+
+use peer_base::util::{setting, truncate};
+use peer_report::bundle_texts;
+use peer_report::bundle_texts::Run;
+use peer_report::facts::files::Core;
+use peer_report::json::result_json;
+use peer_report::problem::Problem;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::report::{Attempt, Report};
+use peer_report::verdict::Verdict;
+
+use super::plain;
+use crate::bundle::{Bundle, cores, github, index, sources};
+use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
+use crate::{bundle, running};
+
+/// The maximum length of a headline in a list of failed tests, in bytes.
+const HEADLINE: usize = 500;
+
+/// Writes the bundles of a run.
+#[derive(Default)]
+pub(super) struct Bundles {
+    /// For each test that is being retried, the bundle pages of its failed attempts.
+    retried: HashMap<String, Vec<Option<PathBuf>>>,
+}
+
+impl Bundles {
+    /// Writes the bundle of a failed attempt that will be retried.
+    pub(super) fn retried(&mut self, mut finished: Finished) {
+        let pages = self.retried.entry(finished.report.name.clone()).or_default();
+        finished.report.attempt = pages.len() + 1;
+        plain::problems(&record(&mut finished, true));
+        pages.push(finished.report.attempts.pop().and_then(|last| last.bundle.page));
+    }
+
+    /// Writes the bundle of the last attempt if that failed. Adds the pages of all attempts' bundles to the report.
+    pub(super) fn record(&mut self, finished: &mut Finished) {
+        let pages = self.retried.remove(&finished.report.name).unwrap_or_default();
+        finished.report.attempts.iter_mut().zip(pages).for_each(|(earlier, page)| earlier.bundle.page = page);
+        let problems = record(finished, false);
+        if finished.report.verdict.fails() {
+            add_comments(&mut finished.report, problems);
+        } else {
+            plain::problems(&problems);
+        }
+    }
+}
+
+/// Writes a bundle for each attempt that is still running when the process exits. `why` is reported as the failure.
+pub(super) fn of_exit(why: &str) {
+    for running in running::attempts() {
+        let scope = &running.scope;
+        let mut outcome = AttemptOutcome::new(Some(Problem::error(why)), running.since.elapsed(), Peers::of(scope));
+        outcome.attempt = Attempt {
+            labels: scope.labels(),
+            output: scope.output(scope.outer(), false),
+            comments: scope.comments(),
+            directory: scope.directory(),
+            ..outcome.attempt
+        };
+        outcome.keep_files(scope);
+        let mut finished = Finished::new(&running.name, Subject::Hook, Verdict::Failed, vec![outcome]);
+        let mut lines = record(&mut finished, false);
+        let page = finished.report.attempts.pop().and_then(|last| last.bundle.page);
+        lines.extend(page.map(|page| format!("`{}`: its bundle: {}", running.name, page.display())));
+        plain::problems(&lines);
+    }
+}
+
+/// Writes a bundle if the attempt failed, and adds the attempt to the run's index. Returns a message for each write
+/// error.
+fn record(finished: &mut Finished, is_retried: bool) -> Vec<String> {
+    let report = &finished.report;
+    let fails = report.verdict.fails();
+    // Libtest and nextest do not tell this crate about ignored tests. For consistency, the index omits ignored tests
+    // under every runner.
+    let is_ignored = report.attempts.is_empty() && report.test().is_some_and(|test| test.is_ignored);
+    if !bundle::is_wanted() || is_ignored || report.test().is_none() && !fails {
+        return Vec::new();
+    }
+    let problem = if fails { write(finished, is_retried).err() } else { None };
+    problem.into_iter().chain(list(&Rendered::of(&finished.report))).collect()
+}
+
+pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item = String>) {
+    if let Some(last) = report.attempts.last_mut() {
+        last.bundle.comments.extend(comments);
+    }
+}
+
+/// Writes the bundle of the last attempt, and adds its page to the report.
+pub(super) fn write(Finished { report, contents }: &mut Finished, is_retried: bool) -> Result<(), String> {
+    let sources = sources::excerpts(&report.locations());
+    let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
+    for Core { node, command, .. } in &facts.cores {
+        facts.comments.extend(command.iter().map(|command| format!("core file of `{node}`: {command}")));
+    }
+    let directory = Bundle::directory(&report.name, is_retried.then_some(report.attempt))?;
+    facts.comments.extend(facts.replay.iter().map(|replay| replay.text(&directory)));
+    facts.sources = sources;
+    let run = Run { executable: bundle::executable(), is_retried, nextest_attempt: nextest_attempt().map(|it| it.0) };
+    let texts = bundle_texts::of(report, &run);
+    let page =
+        Bundle { texts, attachments: &contents.attachments, files: contents.files.as_ref() }.write(&directory)?;
+    let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
+    facts.page = Some(page);
+    (1..).zip(&facts.cores).try_for_each(|(number, core)| cores::copy(core, &directory, number))
+}
+
+/// Adds the result to the run's index and to the GitHub job summary. Returns a message for each write error.
+pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
+    let (report, mut problems) = (result.report, Vec::new());
+    let fails = report.verdict.fails();
+    let own = report.test().filter(|test| test.retries > 0).map(|test| (report.attempt, test.retries as usize + 1));
+    let round = (report.rounds > 1).then_some((report.round as usize, report.rounds as usize));
+    let attempts = [("round", round), ("attempt", own), ("nextest attempt", nextest_attempt())];
+    let attempts = attempts.iter().filter_map(|(what, at)| at.map(|(number, of)| format!("{what} {number} of {of}")));
+    let is_retry = report.attempt > 1 || nextest_attempt().is_some_and(|(number, _)| number > 1);
+    let headline = if fails { result.headline.clone() } else { skip_reason(&report.verdict).unwrap_or_default() };
+    let headline =
+        if headline.len() > HEADLINE { format!("{} …", truncate::start(&headline, HEADLINE)) } else { headline };
+    let entry = index::IndexEntry {
+        name: &report.name,
+        verdict: if is_retry && report.verdict.is_ok() { "flaky" } else { result_json::words(&report.verdict).1 },
+        attempt: attempts.collect::<Vec<_>>().join(", "),
+        is_retry,
+        took: result.last.took,
+        headline: &Palette::Plain.sanitize(&headline),
+        page: result.last.bundle.page.as_deref(),
+    };
+    // Report a failure to update the index only if the attempt has a bundle, which the index should link to. For an
+    // attempt without a bundle, the missing row only makes the totals in the index incomplete.
+    if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
+        problems.push(format!("cannot add the result to the run's index: {error}"));
+    }
+    problems.extend(github::add(&entry).err());
+    problems
+}
+
+/// If nextest is configured to retry, returns the number of the current attempt and the maximum number of attempts.
+fn nextest_attempt() -> Option<(usize, usize)> {
+    let number = |name| setting::text(name)?.parse().ok();
+    number("NEXTEST_ATTEMPT").zip(number("NEXTEST_TOTAL_ATTEMPTS")).filter(|(_, of)| *of > 1)
+}

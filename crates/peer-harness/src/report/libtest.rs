@@ -1,0 +1,160 @@
+//! The reports of one test under stock libtest and nextest.
+//!
+//! `stock.rs` creates a [`Libtest`] on the test's thread, because libtest captures the output of that thread. It passes
+//! every event of the run to the `Libtest` on the same thread. After the last event, `RunFinished`, everything has been
+//! printed. If the test failed, `stock.rs` then panics, so that libtest records the failure.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
+
+use peer_base::util::timeouts::debugged;
+use peer_base::util::{sanitize, setting};
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, round};
+use peer_report::verdict::ShouldPanic;
+
+use super::{plain, uncaptured};
+use crate::event::Event;
+use crate::outcome::Finished;
+use crate::report::notes;
+use crate::settings;
+
+fn has_argument(names: &[&str]) -> bool {
+    std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))
+}
+
+/// Whether libtest's arguments contain `--color=never` or `--color never`.
+fn refuses_colors(arguments: &[OsString]) -> bool {
+    arguments.iter().any(|argument| argument == "--color=never")
+        || arguments.windows(2).any(|pair| pair == ["--color", "never"])
+}
+
+/// Chooses whether reports are colored. Libtest prints the captured reports on standard output, so this applies the
+/// same conditions as libtest does for its own colors.
+fn palette_of_reports() -> Palette {
+    let arguments: Vec<_> = std::env::args_os().skip(1).collect();
+    let is_refused = setting::text("NO_COLOR").is_some() || refuses_colors(&arguments);
+    let has_colors = setting::text("TERM").is_some_and(|terminal| terminal != "dumb");
+    Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
+}
+
+/// Prints the events of one test. All printing happens on the calling thread.
+#[derive(Default)]
+pub(crate) struct Libtest {
+    under_nextest: bool,
+    /// The failure reason to print for nextest, if no panic message already shows it.
+    headline: Option<String>,
+    /// Whether the run was interrupted. If so, reports bypass libtest's capture. The signal ends the process before
+    /// libtest would print the captured output.
+    is_interrupted: bool,
+    #[cfg(feature = "harness")]
+    bundles: super::bundle::Bundles,
+}
+
+impl Libtest {
+    pub(crate) fn new(under_nextest: bool) -> Self {
+        Self { under_nextest, ..Self::default() }
+    }
+
+    /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
+    /// `RUST_TEST_NOCAPTURE`.
+    pub(crate) fn is_live(&self) -> bool {
+        settings::shows_output_at_once() || has_argument(&["--nocapture", "--no-capture"])
+    }
+
+    /// Whether libtest shows the output of tests that pass.
+    pub(crate) fn shows_output(&self) -> bool {
+        has_argument(&["--show-output"])
+    }
+
+    pub(crate) fn event(&mut self, event: Event) {
+        match event {
+            // While a node is being debugged, write directly to standard error, because libtest may capture
+            // `eprintln!`.
+            Event::Output { label, line, .. } if debugged().is_some() => {
+                plain::print(&notes::live(label.as_deref(), &line))
+            }
+            Event::Output { label, line, .. } => {
+                self.print(Palette::colored_if(io::stderr().is_terminal()), &notes::live(label.as_deref(), &line))
+            }
+            Event::OutputDropped { lines } => plain::print(&format!("[peer] {}", notes::dropped(lines))),
+            Event::Noted { name, note } => uncaptured::print_note(&name, &note),
+            Event::UnitWaiting { name, kind, wait } => {
+                plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
+            }
+            Event::Interrupted => self.is_interrupted = true,
+            #[cfg(feature = "harness")]
+            Event::Retried(finished) => self.bundles.retried(*finished),
+            Event::UnitFinished { mut finished, .. } => self.finished(&mut finished),
+            Event::RunFinished(_) if self.under_nextest => {
+                // Print the `Error:` line last, because nextest treats everything after it as part of the failure
+                // reason.
+                if let Some(headline) = self.headline.take() {
+                    self.print(Palette::Plain, &notes::error_line(&headline));
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn finished(&mut self, finished: &mut Finished) {
+        #[cfg(feature = "harness")]
+        self.bundles.record(finished);
+        let report = &finished.report;
+        let fails = report.verdict.fails();
+        if let Some(last) = report.attempts.last().filter(|_| !fails) {
+            last.output
+                .iter()
+                .filter(|line| !line.is_shown)
+                .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
+                .for_each(|line| self.print(Palette::Plain, &line));
+        }
+        let result = Rendered::of(report);
+        for (at, earlier) in result.earlier.iter().enumerate() {
+            self.print(
+                Palette::Plain,
+                &format!("{}\ntried again, attempt {} of {}", earlier.text(), at + 2, result.report.attempt),
+            );
+        }
+        uncaptured::announce(&result);
+        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
+        let is_panic = problem.is_some_and(|problem| problem.panic_message().is_some());
+        let expects_panic = report.test().is_some_and(|test| test.should_panic != ShouldPanic::No);
+        if !fails {
+            return;
+        }
+        if let Some(round) = round(report) {
+            self.print(Palette::Plain, &round);
+        }
+        // Libtest itself reports a missing panic, and a panic with an unexpected message.
+        if expects_panic && (is_panic || problem.is_none()) {
+            let page = result.last.bundle.page.iter().map(|page| format!("its bundle: {}", page.display()));
+            return page.for_each(|page| self.print(Palette::Plain, &page));
+        }
+        let palette = palette_of_reports();
+        let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
+        self.print(palette, &(cause + &result.details.text(palette)));
+        self.headline = result.reason_for_nextest().or(self.headline.take());
+    }
+
+    /// Prints `text` with `eprintln!`, so that libtest captures it. After an interrupt, prints it uncaptured.
+    #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
+    fn print(&self, palette: Palette, text: &str) {
+        if self.is_interrupted {
+            return plain::print(text.trim_end());
+        }
+        eprintln!("{}", sanitize::for_job(&palette.sanitize(text.trim_end())));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_named_never_does_not_turn_colors_off() {
+        let refuses = |line: &str| refuses_colors(&line.split(' ').map(OsString::from).collect::<Vec<_>>());
+        assert!(refuses("--color=never") && refuses("raft --color never"));
+        assert!(!refuses("never") && !refuses("--color always never"));
+    }
+}

@@ -1,0 +1,62 @@
+//! Renders notes. `activity` renders the status of long-running tests and hooks.
+
+use peer_report::render::result::blocked;
+
+use crate::declare::Hook;
+use crate::event::{Note, UnitKind};
+
+#[cfg(feature = "harness")]
+mod activity;
+
+#[cfg(feature = "harness")]
+pub(crate) use activity::Activity;
+#[cfg(feature = "harness")]
+pub(crate) use activity::NodeActivity;
+
+/// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
+pub(crate) fn note(name: &str, note: &Note) -> String {
+    let text = match note {
+        Note::DirectoryKept(path) => format!("kept directory: {}", path.display()),
+        Note::Blocked(by) => blocked(by),
+        Note::SignalsNotWatched(error) => {
+            format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
+        }
+        Note::Caveat(text) | Note::Progress(text) | Note::Problem(text) => text.clone(),
+    };
+    let text = text.replace('\n', " ");
+    if name.is_empty() { text } else { format!("`{name}`: {text}") }
+}
+
+/// Prefixes a line of live output with its node's label. The line keeps the node name, because concurrent tests use the
+/// same labels.
+pub(crate) fn live(label: Option<&str>, line: &str) -> String {
+    label.map_or_else(|| line.to_owned(), |label| format!("{label} {line}"))
+}
+
+/// Says how many lines of output were dropped.
+pub(crate) fn dropped(lines: usize) -> String {
+    format!("{lines} lines were dropped here: standard output was read too slowly")
+}
+
+/// Formats the `Error:` line that nextest shows as the reason for a failure.
+pub(crate) fn error_line(headline: &str) -> String {
+    format!("Error: {headline}")
+}
+
+/// Names the test or hook that called `exit`, as far as that is known.
+pub(crate) fn caller(running: &[String]) -> String {
+    match running {
+        [] => "code outside of tests".to_owned(),
+        [one] if Hook::find(one).is_some() => format!("hook `{one}`"),
+        [one] => format!("test `{one}`"),
+        all => format!("one of {}", all.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ")),
+    }
+}
+
+/// `test` or `hook`.
+pub(crate) fn kind(kind: UnitKind) -> &'static str {
+    match kind {
+        UnitKind::Test => "test",
+        UnitKind::Hook => "hook",
+    }
+}

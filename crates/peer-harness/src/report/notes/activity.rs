@@ -1,0 +1,50 @@
+//! Renders the status of long-running tests and hooks.
+
+use std::fmt::Write;
+use std::sync::Arc;
+
+use peer_report::facts::description::Description;
+use peer_runtime::origin::Snapshot;
+use peer_runtime::scope::Scope;
+
+use crate::event::Running;
+
+/// What a running test or hook is waiting for.
+pub(crate) struct Activity {
+    pub(crate) nodes: Vec<NodeActivity>,
+    /// The barriers at which the test or hook itself waits, and for how long.
+    pub(crate) barriers: Vec<String>,
+}
+
+pub(crate) struct NodeActivity {
+    pub(crate) name: String,
+    pub(crate) label: Option<Arc<str>>,
+    pub(crate) state: String,
+    /// A description of the node's state and its current activity.
+    pub(crate) doing: String,
+}
+
+impl Activity {
+    pub(crate) fn of(running: &Running) -> Self {
+        let of_node = |peer: &Snapshot| {
+            let Description { id, node, state, .. } = peer.description();
+            NodeActivity { name: node, label: id.label, state, doing: peer.doing() }
+        };
+        let nodes = running.scope.and_outer().flat_map(Scope::peers).map(|peer| of_node(&peer)).collect();
+        let (labels, barriers) = (running.scope.labels(), running.scope.barriers().waits_of_own_threads());
+        Self { nodes, barriers: barriers.iter().map(|barrier| labels.apply(barrier)).collect() }
+    }
+
+    /// Renders one line for each barrier and for each node.
+    pub(crate) fn text(&self) -> String {
+        let mut text = String::new();
+        for barrier in &self.barriers {
+            let _ = writeln!(text, "  at barrier {barrier}");
+        }
+        for node in &self.nodes {
+            let label = node.label.as_ref().map(|label| format!("{label} ")).unwrap_or_default();
+            let _ = writeln!(text, "  {label}{}: {}", node.name, node.doing);
+        }
+        text
+    }
+}

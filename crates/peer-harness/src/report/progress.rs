@@ -1,0 +1,106 @@
+//! Tracks the running tests and hooks, in order to draw the progress line and to report long-running ones.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use indicatif::ProgressBar;
+use peer_base::util::timeouts;
+use peer_report::render::palette::Palette;
+
+use crate::event::{Event, Running};
+
+/// The minimum interval between two redraws of the progress line.
+const REDRAW: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct Progress {
+    pub(super) tests: usize,
+    pub(super) done: usize,
+    failed: usize,
+    entries: Vec<ProgressEntry>,
+    drawn: Option<Instant>,
+}
+
+struct ProgressEntry {
+    running: Arc<Running>,
+    /// How many times this test or hook has been reported as still running.
+    reported: u32,
+}
+
+impl ProgressEntry {
+    fn due(&self) -> Option<Instant> {
+        self.running.since.checked_add(timeouts::long(self.reported))
+    }
+}
+
+impl Progress {
+    /// Updates the progress from an event.
+    pub(super) fn event(&mut self, event: &Event) {
+        match event {
+            Event::RunStarted { tests, .. } => self.tests = *tests,
+            Event::UnitStarted { running, .. } => {
+                // A retry replaces the entry of the previous attempt.
+                self.remove(&running.name);
+                self.entries.push(ProgressEntry { running: Arc::clone(running), reported: 0 });
+            }
+            Event::UnitFinished { finished, done } => {
+                self.remove(&finished.report.name);
+                self.done = *done;
+                self.failed += usize::from(finished.report.verdict.fails());
+            }
+            Event::HookPassed { name } => self.remove(name),
+            _ => {}
+        }
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.entries.retain(|entry| entry.running.name != name);
+    }
+
+    /// The time until the next "still running" report or the next redraw is due.
+    pub(super) fn wait(&self, bar: &ProgressBar) -> Duration {
+        let due = self.entries.iter().filter_map(ProgressEntry::due).min();
+        let due = due.map_or(Duration::MAX, |at| at.saturating_duration_since(Instant::now()));
+        if bar.is_hidden() { due } else { due.min(REDRAW) }
+    }
+
+    /// Returns the tests and hooks for which a "still running" report is due, each with its running time, and marks
+    /// them as reported.
+    pub(super) fn take_due(&mut self) -> Vec<(Arc<Running>, Duration)> {
+        let now = Instant::now();
+        let mut due = Vec::new();
+        for entry in &mut self.entries {
+            let before = entry.reported;
+            // Several reports may be overdue if this process was paused. Send only the latest of them.
+            while entry.due().is_some_and(|at| at <= now) {
+                entry.reported += 1;
+            }
+            if entry.reported > before {
+                due.push((Arc::clone(&entry.running), timeouts::long(entry.reported - 1)));
+            }
+        }
+        due
+    }
+
+    /// Draws the progress line, unless it was drawn a moment ago.
+    pub(super) fn draw(&mut self, bar: &ProgressBar) {
+        if bar.is_hidden() || self.drawn.is_some_and(|drawn| drawn.elapsed() < REDRAW) {
+            return;
+        }
+        self.drawn = Some(Instant::now());
+        bar.set_message(self.text());
+        bar.tick();
+    }
+
+    fn text(&self) -> String {
+        let mut text = format!("{}/{} done", self.done, self.tests);
+        if self.failed > 0 {
+            text.push_str(&format!(", {} failed", self.failed));
+        }
+        for ProgressEntry { running, .. } in &self.entries {
+            text.push_str(&format!("  {} ({}s)", running.name, running.since.elapsed().as_secs()));
+            text.extend(running.scope.progress().text().map(|progress| format!(": {progress}")));
+        }
+        Palette::Plain.sanitize(&text).into_owned()
+    }
+}

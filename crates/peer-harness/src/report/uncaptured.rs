@@ -1,0 +1,74 @@
+//! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count the affected
+//! tests as passed, and hide their output.
+
+use std::fs::File;
+use std::io::{IsTerminal, Write};
+
+use peer_base::util::sanitize;
+use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::verdict::Verdict;
+use peer_runtime::os;
+use peer_runtime::os::processes;
+
+use super::plain;
+use crate::event::Note;
+use crate::report::notes;
+
+/// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines
+/// when it redraws.
+const PROGRESS_LINES: usize = 10;
+
+/// Prints the reason if the test was skipped, or passed only on a retry.
+pub(super) fn announce(Rendered { report, earlier, .. }: &Rendered<'_>) {
+    let what = match &report.verdict {
+        Verdict::Ignored(_) if report.test().is_some() => {
+            format!("skipped: {}", skip_reason(&report.verdict).as_deref().unwrap_or("no reason given"))
+        }
+        Verdict::Flaky { attempt } => {
+            let pages = earlier.iter().flat_map(|earlier| &earlier.attempt.bundle.page);
+            let pages: String = pages.map(|page| format!("\n  failed attempt: {}", page.display())).collect();
+            format!("is flaky: it passed on attempt {attempt}{pages}")
+        }
+        _ => return,
+    };
+    let line = format!("[peer] `{}` {what}", report.name);
+    plain::print(&line);
+    show_in_nextest(&line);
+}
+
+/// Prints a note about the test `name`, or about the run if `name` is empty.
+pub(crate) fn print_note(name: &str, note: &Note) {
+    plain::print(&format!("[peer] {}", notes::note(name, note)));
+    repeat_caveat(name, note);
+}
+
+/// Says where the directory of the test `name` is kept, or why it could not be removed.
+pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::path::PathBuf>>) {
+    match cleared {
+        Ok(None) => {}
+        Ok(Some(directory)) => print_note(name, &Note::DirectoryKept(directory)),
+        Err(error) => print_note(name, &Note::Problem(error.to_string())),
+    }
+}
+
+/// If `note` is a caveat, repeats it on nextest's own standard error, where the user sees it even if the test passes.
+pub(super) fn repeat_caveat(name: &str, note: &Note) {
+    if matches!(note, Note::Caveat(_)) {
+        show_in_nextest(&format!("[peer] {}", notes::note(name, note)));
+    }
+}
+
+fn show_in_nextest(line: &str) {
+    if let Some(mut stderr) = stderr_of_nextest() {
+        let (before, after) = if stderr.is_terminal() { ("\n", PROGRESS_LINES) } else { ("", 1) };
+        // Ignore write errors, because the line is also in the captured output.
+        let _ = stderr.write_all(
+            format!("{before}{}{}", sanitize::for_job(&sanitize::text(line)), "\n".repeat(after)).as_bytes(),
+        );
+    }
+}
+
+/// The standard error of nextest, if nextest started this process and captures its output.
+fn stderr_of_nextest() -> Option<File> {
+    (processes::name(std::os::unix::process::parent_id()) == "cargo-nextest").then(os::stderr_of_parent)?
+}

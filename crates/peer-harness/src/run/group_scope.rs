@@ -1,0 +1,161 @@
+//! The scope of a group or of the suite, and the worker that runs its hooks.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use peer_base::util::{io_thread, timeouts};
+use peer_report::problem::Problem;
+use peer_report::report::Blocked;
+use peer_runtime::scope::{Scope, Show};
+
+use super::cancel::Cancel;
+use super::nemesis;
+use super::worker::{Job, Purpose, Worker};
+use crate::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
+use crate::event::{EventSink, Note};
+use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, claim_panic, returned};
+
+/// Why the scope of a group ends.
+const FINISHED: &str = "its group has finished";
+
+/// The scope of a group. It owns the peers that the group's init hook started, and keeps them running until the group
+/// ends.
+pub(super) struct GroupScope {
+    worker: Worker,
+    /// Whether the report of a failed hook has already mentioned the group's directory.
+    has_reported_directory: bool,
+}
+
+impl GroupScope {
+    pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
+        let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
+        let worker = Worker::new(name, spec, show, cancel, outer, needs_network);
+        // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
+        worker.scope().barriers().restrict_to_nodes();
+        Self { worker, has_reported_directory: false }
+    }
+
+    pub(super) fn scope(&self) -> &Scope {
+        self.worker.scope()
+    }
+
+    /// Returns a flag that becomes true when a linked peer of the group goes down.
+    pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
+        self.worker.has_crashed()
+    }
+
+    /// Runs a hook for at most `limit`. On success, returns `fixtures` plus the hook's own fixture. On failure, returns
+    /// the hook's outcome.
+    pub(super) fn run_hook(
+        &mut self,
+        hook: &'static Hook,
+        fixtures: &Fixtures,
+        limit: Duration,
+    ) -> Result<Fixtures, Box<AttemptOutcome>> {
+        let since = Instant::now();
+        let inputs = Inputs { fixtures: fixtures.clone(), ..Inputs::default() };
+        let is_end = matches!(hook.moment, Moment::EndPerSuite | Moment::EndPerGroup);
+        let purpose = if is_end { Purpose::Cleanup } else { Purpose::Work };
+        let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
+        result.map(|value| fixtures.and(value)).map_err(|problem| self.failed(problem, since.elapsed()))
+    }
+
+    /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still blocking that thread.
+    pub(super) fn drop_fixtures(&mut self, fixtures: Fixtures, limit: Duration) -> Result<(), Box<AttemptOutcome>> {
+        if !self.worker.settle() {
+            std::mem::forget(fixtures);
+            return Ok(());
+        }
+        let since = Instant::now();
+        let result = self.worker.run(limit, Purpose::Cleanup, drop_job(fixtures));
+        result.map(drop).map_err(|problem| self.failed(Problem::Drop(Box::new(problem)), since.elapsed()))
+    }
+
+    /// Returns a failure if a linked peer went down while the group's init hook was not running.
+    pub(super) fn crash(&mut self) -> Option<Box<AttemptOutcome>> {
+        let report = self.worker.take_crash()?;
+        Some(self.failed(Problem::Crashed(report), Duration::ZERO))
+    }
+
+    fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
+        let peers = self.worker.take_peers();
+        self.complete(AttemptOutcome::new(None, took, peers), problem)
+    }
+
+    fn complete(&mut self, mut outcome: AttemptOutcome, mut problem: Problem) -> Box<AttemptOutcome> {
+        let (scope, failed_at) = (self.scope().clone(), problem.at());
+        claim_panic(&mut problem, &scope, true);
+        outcome.attempt.directory = if problem.is_skip() { None } else { scope.directory() };
+        self.has_reported_directory |= outcome.attempt.directory.is_some();
+        (outcome.attempt.output, outcome.attempt.problem) = (scope.output(scope.outer(), false), Some(problem));
+        outcome.attempt.comments.splice(0..0, scope.comments());
+        outcome.keep_files(&scope);
+        outcome.note_tracing();
+        outcome.diagnose(&scope, failed_at);
+        outcome.add_shared_output(&scope);
+        nemesis::add_evidence(&mut outcome, &scope);
+        Box::new(outcome)
+    }
+
+    /// Stops the group's peers, and sends the warnings to `sink` under the name `owner`. Returns a failure if an incident
+    /// fails the group. `ended` says how its init hook has ended.
+    pub(super) fn conclude(&mut self, ended: Ended, (sink, owner): (&EventSink, &str)) -> Option<Box<AttemptOutcome>> {
+        let scope = self.scope().clone();
+        io_thread::handle().block_on(scope.finish_crashes());
+        // Keep the evidence of a failure that is known already, before the stop changes it.
+        let early = (ended != Ended::Failed && scope.incidents().has_failure()).then(|| {
+            let mut outcome = AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
+            outcome.keep_files(&scope);
+            outcome
+        });
+        // The tests themselves report the loss of the network switch.
+        let Consequences { problem, warnings } = Consequences::of(self.worker.conclude(FINISHED).incidents, ended);
+        warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
+        let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
+        problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))
+    }
+
+    /// Releases what the group owns, after [`conclude`](Self::conclude). Keeps the group's directory unless `passed` is true.
+    ///
+    /// `failed` is the outcome of a failed hook, if there is one. If the hooks' thread is still blocked, this is
+    /// recorded in `failed`, or in a note if `failed` is `None`. Notes are sent to `sink` under the name `owner`.
+    pub(super) fn end(mut self, passed: bool, failed: Option<&mut AttemptOutcome>, (sink, owner): (&EventSink, &str)) {
+        let scope = self.scope().clone();
+        let blocked = self.worker.join(timeouts::now()).map(|after| Blocked { hook: None, after });
+        match (failed, blocked) {
+            (Some(failed), blocked) => failed.attempt.blocked.extend(blocked),
+            (None, Some(blocked)) => sink.note(owner, Note::Blocked(blocked)),
+            (None, None) => {}
+        }
+        // If the group did not pass, report the panics in its background tasks here, because no test reports them.
+        let panics =
+            scope.output(&[], true).into_iter().filter(|line| line.node.is_empty() && !line.is_shown && !passed);
+        panics.for_each(|line| sink.note(owner, Note::Problem(line.text)));
+        match scope.clear(passed) {
+            Ok(Some(directory)) if !self.has_reported_directory => sink.note(owner, Note::DirectoryKept(directory)),
+            Ok(_) => {}
+            Err(error) => sink.note(owner, Note::Problem(error.to_string())),
+        }
+        scope.forget_peers();
+    }
+}
+
+/// A job that runs a hook.
+pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
+    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(returned) }))
+}
+
+/// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle, because a `Drop`
+/// implementation may need the runtime. The job runs outside `block_on`, because a `Drop` implementation may block on a
+/// runtime of its own.
+pub(super) fn drop_job(fixtures: Fixtures) -> Job {
+    Box::new(move || {
+        let runtime = tokio::runtime::Handle::current();
+        Box::pin(synchronous(move || {
+            let _entered = runtime.enter();
+            drop(fixtures);
+            Ok(None)
+        }))
+    })
+}

@@ -1,0 +1,104 @@
+//! Limits how many nodes run at once. Each node needs a slot from each of two pools. One pool belongs to this run. The
+//! other pool is shared by all runs of the same user.
+//!
+//! Runs cannot deadlock, because no test or group waits for shared slots while it already holds some. To ensure this, a
+//! group with a `weight` reserves the slots for itself and for all its contents in one step. Nested tests and groups
+//! acquire their slots only from that reservation.
+
+use std::sync::Arc;
+
+use peer_base::util::mutex::{Condvar, Mutex};
+use peer_runtime::resources::slots;
+use peer_runtime::resources::slots::Wait;
+
+use super::cancel::{Cancel, Subscription};
+
+/// Grants the slots of a run, or of a group's reservation. Only one thread requests slots, so they are granted in the
+/// order of its requests.
+#[derive(Clone)]
+pub(super) struct Limiter(Arc<LimiterState>);
+
+struct LimiterState {
+    capacity: u32,
+    used: Mutex<u32>,
+    changed: Condvar,
+    cancel: Cancel,
+    /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None` for the limiter of
+    /// a run.
+    reservation: Option<Permit>,
+}
+
+/// Slots that a test, a hook or a group holds.
+pub(super) struct Permit {
+    limiter: Limiter,
+    slots: u32,
+    _user_slots: Option<slots::Taken>,
+}
+
+impl Limiter {
+    /// Creates the limiter of a run with `capacity` slots. After an interrupt, the limiter grants no more slots, and
+    /// the returned subscription wakes all waiting threads.
+    pub(super) fn of_run(capacity: u32, cancel: &Cancel) -> (Self, Subscription) {
+        let limiter = Self::new(capacity, cancel, None);
+        let shared = Arc::clone(&limiter.0);
+        let subscription = cancel.subscribe(move || {
+            // Acquire the lock before notifying. Another thread may have checked for an interrupt just before the
+            // interrupt came. Once the lock is free, that thread is waiting on the condition variable, and cannot miss
+            // the notification.
+            drop(shared.used.lock());
+            shared.changed.notify_all();
+            slots::cancel_all();
+        });
+        (limiter, subscription)
+    }
+
+    fn new(capacity: u32, cancel: &Cancel, reservation: Option<Permit>) -> Self {
+        let (used, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
+        Self(Arc::new(LimiterState { capacity, used, changed, cancel, reservation }))
+    }
+
+    /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
+    /// other runs hold the shared slots for a long time.
+    pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Permit> {
+        let LimiterState { capacity, used, changed, cancel, reservation } = &*self.0;
+        let slots = weight.clamp(1, *capacity);
+        let mut used = used.lock();
+        while !cancel.is_interrupted() && *used + slots > *capacity {
+            used = changed.wait(used);
+        }
+        if cancel.is_interrupted() {
+            return None;
+        }
+        *used += slots;
+        drop(used);
+        let mut permit = Permit { limiter: self.clone(), slots, _user_slots: None };
+        if reservation.is_none() {
+            permit._user_slots = Some(slots::take_for(weight, on_wait)?);
+        }
+        Some(permit)
+    }
+
+    /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
+    /// them. Returns a limiter that grants the remaining slots to the nested tests and groups.
+    pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Self> {
+        let permit = self.acquire(all, on_wait)?;
+        // Leave at least one slot. Even if slots are scarce, the nested tests can then run one after the other.
+        let capacity = permit.slots.saturating_sub(weight).max(1);
+        Some(Self::new(capacity, &self.0.cancel, Some(permit)))
+    }
+}
+
+impl Permit {
+    /// Whether this permit holds all slots, so that nothing else can run.
+    pub(super) fn is_everything(&self) -> bool {
+        let LimiterState { capacity, reservation, .. } = &*self.limiter.0;
+        self.slots >= *capacity && reservation.as_ref().is_none_or(Self::is_everything)
+    }
+}
+
+impl Drop for Permit {
+    fn drop(&mut self) {
+        *self.limiter.0.used.lock() -= self.slots;
+        self.limiter.0.changed.notify_all();
+    }
+}

@@ -1,0 +1,103 @@
+//! Counts the results of a run, and sends them to the reports.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peer_base::util::mutex::Mutex;
+use peer_report::problem::Problem;
+use peer_report::verdict::{SkippedBy, Verdict};
+use peer_runtime::scope::Scope;
+
+use crate::declare::Test;
+use crate::event::{Event, EventSink, Running, Summary, UnitKind};
+use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
+use crate::running;
+
+pub(super) struct Results<'a> {
+    sink: &'a EventSink,
+    keeps_output: bool,
+    /// The summary so far, and the tests that have a result.
+    counted: Mutex<(Summary, HashSet<String>)>,
+}
+
+impl<'a> Results<'a> {
+    pub(super) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
+        let summary = Summary { filtered, ..Summary::default() };
+        Self { sink, keeps_output, counted: Mutex::new((summary, HashSet::new())) }
+    }
+
+    /// Whether a test has a result.
+    pub(super) fn has(&self, test: &Test) -> bool {
+        self.counted.lock().1.contains(&test.path())
+    }
+
+    pub(super) fn has_failure(&self) -> bool {
+        self.counted.lock().0.failed > 0
+    }
+
+    /// Returns the summary of the run. `tests` is the number of tests in the run.
+    pub(super) fn end(self, tests: usize, interrupted: bool, took: Duration) -> Summary {
+        let (summary, with_result) = self.counted.into_inner();
+        let not_started = if interrupted { tests.saturating_sub(with_result.len()) } else { 0 };
+        Summary { interrupted, took, not_started, ..summary }
+    }
+
+    pub(super) fn started(&self, name: &str, kind: UnitKind, scope: &Scope, attempt: u32) {
+        let running = Running { name: name.to_owned(), kind, since: Instant::now(), scope: scope.clone() };
+        let running = Arc::new(running);
+        running::set_attempt(&running);
+        self.sink.send(Event::UnitStarted { running, attempt });
+    }
+
+    pub(super) fn hook_passed(&self, path: &str) {
+        self.sink.send(Event::HookPassed { name: path.to_owned() });
+    }
+
+    /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
+    /// run.
+    pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> Verdict {
+        let verdict = failed.attempt.verdict();
+        let because = match &verdict {
+            Verdict::Ignored(_) => verdict.clone(),
+            _ => Verdict::Skipped(SkippedBy::Init(path.to_owned())),
+        };
+        self.finished(Finished::new(path, Subject::Hook, verdict, vec![failed]));
+        because
+    }
+
+    /// If an `init_per_testcase` hook failed, reports the hook's failure as a separate result, and moves all of the
+    /// attempt's evidence to that result.
+    ///
+    /// `failed` says whether the test failed on an earlier attempt. If so, the earlier failure determines the verdict,
+    /// and this attempt counts as skipped.
+    pub(super) fn report_init(&self, mut outcome: AttemptOutcome, failed: bool) -> AttemptOutcome {
+        let is_of_init = |problem: &mut Problem| matches!(problem, Problem::Init { .. }) && !problem.is_skip();
+        let Some(Problem::Init { hook, problem }) = outcome.attempt.problem.take_if(is_of_init) else { return outcome };
+        let (took, skipped) = (outcome.attempt.took, failed.then(|| Problem::Skipped(format!("`{hook}` failed"))));
+        outcome.attempt.problem = Some(*problem);
+        self.hook_failed(&hook, outcome);
+        AttemptOutcome::new(skipped, took, Peers::default())
+    }
+
+    /// Reports that a test was skipped.
+    pub(super) fn skip(&self, test: &'static Test, why: &Verdict) -> Verdict {
+        self.finished(Finished::new(&test.path(), Subject::Test(test), why.clone(), Vec::new()));
+        why.clone()
+    }
+
+    /// Counts and reports a result.
+    pub(super) fn finished(&self, mut finished: Finished) {
+        let report = &mut finished.report;
+        if !report.verdict.fails() && !self.keeps_output {
+            // Discard only the last attempt's output. Earlier attempts failed, so they keep theirs.
+            report.attempts.last_mut().into_iter().for_each(|last| last.output.clear());
+        }
+        let (summary, with_result) = &mut *self.counted.lock();
+        summary.count(UnitKind::of(report), &report.verdict);
+        if report.test().is_some() {
+            with_result.insert(report.name.clone());
+        }
+        self.sink.send(Event::UnitFinished { finished: Box::new(finished), done: with_result.len() });
+    }
+}

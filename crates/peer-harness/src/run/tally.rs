@@ -1,0 +1,41 @@
+//! Counts the results of the tests and groups directly inside a group, for one round.
+
+use peer_report::verdict::Verdict;
+
+use crate::declare::Until;
+
+/// How many of the tests and groups directly inside a group passed and failed in one round. A nested group counts as a
+/// single result.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Tally {
+    pub(super) passed: usize,
+    pub(super) failed: usize,
+    /// Whether no further round may run, because the init hook did not pass or one of its linked peers went down.
+    pub(super) stop: bool,
+}
+
+impl Tally {
+    pub(super) fn count(&mut self, verdict: &Verdict) {
+        self.passed += usize::from(verdict.is_ok());
+        self.failed += usize::from(verdict.fails());
+    }
+
+    pub(super) fn count_group(&mut self, group: Self) {
+        self.passed += usize::from(group.failed == 0 && group.passed > 0);
+        self.failed += usize::from(group.failed > 0);
+    }
+
+    pub(super) fn add(&mut self, round: Self) {
+        self.passed += round.passed;
+        self.failed += round.failed;
+    }
+
+    pub(super) fn meets(self, until: Until) -> bool {
+        match until {
+            Until::AnyFail => self.failed > 0,
+            Until::AnyOk => self.passed > 0,
+            Until::AllFail => self.passed == 0 && self.failed > 0,
+            Until::AllOk => self.failed == 0 && self.passed > 0,
+        }
+    }
+}

@@ -1,0 +1,509 @@
+//! A worker is a thread with a tokio runtime and a scope. It runs tests and hooks as jobs with a time limit. The
+//! harness can abandon a job, which means that it stops waiting for the job.
+
+use std::any::Any;
+use std::future::Future;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use peer_base::diag::location::Location;
+use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
+use peer_base::util::{setting, threads};
+use peer_inspect::OwnThread;
+use peer_node::diag::panic::{self, Skip};
+use peer_report::facts::place::Place;
+use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
+use peer_runtime::api::observation::Poller;
+use peer_runtime::scope;
+use peer_runtime::scope::{Conclusion, Occasion, Scope, Show};
+use tokio::sync::Notify;
+
+use super::cancel::{Cancel, Subscription};
+use crate::awaits;
+use crate::declare::{Flavor, RuntimeSpec, Value, drive};
+use crate::outcome::Peers;
+
+/// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
+/// timetrap, for example. After this time, its end hooks run anyway.
+const STOPPED_TEST: Duration = Duration::from_secs(1);
+/// How long to wait for a test's thread to exit after its scope has ended. After this time, the thread is abandoned.
+const BLOCKED_TEST: Duration = Duration::from_secs(10);
+/// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
+const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
+
+/// The environment variable that turns skips into failures.
+const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
+
+/// The result of a job.
+pub(super) type JobResult = Result<Option<Value>, Problem>;
+/// A job for a worker: a closure that is called on the worker's thread to create the future to run.
+pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = JobResult>>> + Send>;
+
+/// What a job is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A normal job. It is abandoned on an interrupt, or when a linked peer crashes.
+    Work,
+    /// Like [`Work`](Self::Work), but it is the worker's last job.
+    OnlyWork,
+    /// A cleanup job. It keeps running when a peer crashes. After an interrupt, it gets a share of the grace period.
+    Cleanup,
+}
+
+/// The events for the thread that owns the `Worker` and waits for its jobs.
+enum WorkerEvent {
+    Crashed(String),
+    /// The job with this number has failed. The worker thread now inspects the nodes, and then sends `Done`.
+    Ending(u64),
+    /// The job with this number has ended.
+    Done(u64, JobResult, Box<Peers>),
+    Interrupted,
+    /// The worker thread has dropped its runtime and is exiting.
+    Released,
+    /// The source location at which the latest job is waiting.
+    Place(Option<String>),
+}
+
+struct Task {
+    number: u64,
+    job: Job,
+    stop: Arc<Notify>,
+    /// A notification asks the job to report the source location at which it is waiting.
+    look: Arc<Notify>,
+    is_last: bool,
+    poller: Poller,
+    should_panic: bool,
+}
+
+pub(super) struct Worker {
+    scope: Scope,
+    tasks: Option<mpsc::Sender<Task>>,
+    inbox: mpsc::Receiver<WorkerEvent>,
+    /// A notification stops the latest job.
+    stop: Arc<Notify>,
+    look: Arc<Notify>,
+    /// The worker thread. Set once the thread has started.
+    thread: Arc<OnceLock<OwnThread>>,
+    /// The exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle, or was
+    /// running a job that continues after a crash.
+    crash: Option<String>,
+    has_crashed: Arc<AtomicBool>,
+    released: bool,
+    /// Whether the latest job was abandoned and has not ended yet.
+    is_busy: bool,
+    /// The deadline for [`settle`](Self::settle). It is set by the first call of that method after a job was abandoned.
+    settle_by: Option<Deadline>,
+    number: u64,
+    /// Whether the test expects a panic. If so, no stacks are captured after a panic.
+    pub(super) should_panic: bool,
+    peers: Peers,
+    /// Why the thread could not be started.
+    missing: Option<String>,
+    cancel: Cancel,
+    _subscription: Subscription,
+}
+
+impl Worker {
+    /// Creates a worker with a new scope that is nested in the `outer` scopes of its groups. `show` receives the output
+    /// live. Without `show`, the scope stores the output.
+    pub(super) fn new(
+        name: &str,
+        spec: RuntimeSpec,
+        show: Option<Show>,
+        cancel: &Cancel,
+        outer: &[Scope],
+        needs_network: bool,
+    ) -> Self {
+        let (events, inbox) = mpsc::channel();
+        let has_crashed = Arc::new(AtomicBool::new(false));
+        let listener = {
+            let (events, has_crashed) = (events.clone(), Arc::clone(&has_crashed));
+            move |report| {
+                has_crashed.store(true, Ordering::Relaxed);
+                let _ = events.send(WorkerEvent::Crashed(report)); // The worker may have ended.
+            }
+        };
+        let scope = Scope::of_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
+        if needs_network {
+            threads::block_on(scope.network().require(scope.on_network_lost()));
+        }
+        Self { has_crashed, ..Self::within(name, spec, scope, (events, inbox), cancel) }
+    }
+
+    /// Creates another worker in the same scope. Only the original worker is notified of crashes in that scope.
+    pub(super) fn beside(&self, name: &str) -> Self {
+        let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
+        Self::within(name, spec, self.scope.clone(), mpsc::channel(), &self.cancel)
+    }
+
+    fn within(
+        name: &str,
+        spec: RuntimeSpec,
+        scope: Scope,
+        (events, inbox): (mpsc::Sender<WorkerEvent>, mpsc::Receiver<WorkerEvent>),
+        cancel: &Cancel,
+    ) -> Self {
+        let (tasks, queue) = mpsc::channel();
+        let subscription = {
+            let events = events.clone();
+            cancel.subscribe(move || drop(events.send(WorkerEvent::Interrupted))) // The worker may have ended.
+        };
+        let thread = Arc::<OnceLock<OwnThread>>::default();
+        let body = {
+            let (scope, thread) = (scope.clone(), Arc::clone(&thread));
+            move || {
+                thread.get_or_init(OwnThread::current);
+                run_tasks(spec, &scope, queue, &events);
+            }
+        };
+        let missing = threads::spawn(name, body).err().map(|error| error.to_string());
+        Self {
+            scope,
+            tasks: Some(tasks),
+            inbox,
+            stop: Arc::new(Notify::new()),
+            look: Arc::default(),
+            thread,
+            crash: None,
+            has_crashed: Arc::default(),
+            released: missing.is_some(),
+            is_busy: false,
+            settle_by: None,
+            number: 0,
+            should_panic: false,
+            peers: Peers::default(),
+            missing,
+            cancel: cancel.clone(),
+            _subscription: subscription,
+        }
+    }
+
+    pub(super) fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
+    /// Returns a flag that becomes true when a linked peer of the scope goes down.
+    pub(super) fn has_crashed(&self) -> Arc<AtomicBool> {
+        Arc::clone(&self.has_crashed)
+    }
+
+    /// Runs a job for at most `limit`.
+    pub(super) fn run(&mut self, limit: Duration, purpose: Purpose, job: Job) -> JobResult {
+        self.run_then(limit, purpose, job, || {})
+    }
+
+    /// Like [`run`](Self::run), and calls `on_end` as soon as the job has ended or is abandoned. An abandoned job keeps
+    /// running while its peers are inspected, which can take seconds. `on_end` is not called for a refused job.
+    pub(super) fn run_then(&mut self, limit: Duration, purpose: Purpose, job: Job, on_end: impl FnOnce()) -> JobResult {
+        if purpose != Purpose::Cleanup {
+            if let Some(report) = self.take_crash() {
+                return Err(Problem::Crashed(report));
+            }
+            if self.cancel.is_interrupted() {
+                return Err(Problem::Interrupted);
+            }
+        }
+        self.stop = Arc::new(Notify::new());
+        self.number += 1;
+        let _watch = Peers::watch(&self.scope);
+        // A peer's error that a cleanup job receives does not count as an observation by the test, so it cannot excuse
+        // a crash.
+        let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
+        let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
+        let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
+        let task = Task { number: self.number, job, stop, look, is_last, poller, should_panic: self.should_panic };
+        let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
+            Some(Ok(())) => self.wait(limit, purpose),
+            unsent => {
+                // A job may own fixtures: dropping a user's value here could block or panic, so it is leaked.
+                std::mem::forget(unsent);
+                Err(self.thread_ended())
+            }
+        };
+        on_end();
+        (self.is_busy, self.settle_by) = (ended.is_err() && !self.released, None);
+        // If the job was abandoned, take the snapshot of the peers now. Stopping the job drops its pending calls, which
+        // would then be missing from the snapshot.
+        let (result, peers) = ended.unwrap_or_else(|problem| {
+            let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
+                self.place().map(Place::of_reply)
+            } else {
+                None
+            };
+            let peers = Peers::after(&self.scope, Some(&problem));
+            (Err(problem), Peers { place, ..peers })
+        });
+        self.peers = peers;
+        if result.is_err() {
+            self.stop.notify_one();
+        }
+        match result {
+            // A skip in a cleanup job is allowed, because it does not prevent any test from running.
+            Err(Problem::Skipped(why)) if purpose != Purpose::Cleanup && setting::is_on(FAIL_ON_SKIP) => {
+                self.scope.panics().take_skip();
+                Err(Problem::error(format!("{FAIL_ON_SKIP} forbids this skip: {why}")))
+            }
+            result => result,
+        }
+    }
+
+    /// Returns the current source location of the latest job, whether it is blocking its thread or waiting in a future.
+    fn place(&mut self) -> Option<String> {
+        if let Some(place) = self.thread.get().and_then(|thread| thread.path()) {
+            return Some(place);
+        }
+        self.look.notify_one();
+        let deadline = Deadline::after(PLACE);
+        while let Ok(event) = self.next_event(deadline) {
+            match event {
+                WorkerEvent::Place(place) => return place,
+                event => self.note(event),
+            }
+        }
+        None
+    }
+
+    /// Waits for the latest job to end. If the job must be abandoned, the error gives the reason.
+    fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
+        let mut deadline = Deadline::of_user(limit);
+        let mut expired = Problem::TimedOut(limit);
+        let mut is_ending = false;
+        loop {
+            if is_ending {
+                // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
+                // inspection has its own time limits, and its duration must not count against the job.
+                deadline = Deadline::at(None);
+            } else if let Some(grace) = self.cancel.cleanup_limit().filter(|grace| *grace < deadline.left())
+                && matches!(expired, Problem::TimedOut(_))
+            {
+                (deadline, expired) = (Deadline::after(grace), Problem::GraceExpired(grace));
+            }
+            match self.next_event(deadline) {
+                Ok(WorkerEvent::Ending(number)) => is_ending |= number == self.number,
+                Ok(WorkerEvent::Crashed(report)) if purpose != Purpose::Cleanup && !is_ending => {
+                    return Err(Problem::Crashed(report));
+                }
+                Ok(WorkerEvent::Done(number, result, peers)) if number == self.number => return Ok((result, *peers)),
+                Ok(WorkerEvent::Interrupted) if purpose != Purpose::Cleanup && !is_ending => {
+                    return Err(Problem::Interrupted);
+                }
+                Ok(WorkerEvent::Released) => {
+                    self.note(WorkerEvent::Released);
+                    return Err(self.thread_ended());
+                }
+                Ok(event) => self.note(event),
+                Err(_) => return Err(expired),
+            }
+        }
+    }
+
+    /// Waits for the next event until the deadline.
+    fn next_event(&self, deadline: Deadline) -> Result<WorkerEvent, RecvTimeoutError> {
+        loop {
+            match self.inbox.recv_timeout(deadline.left()) {
+                // This process was suspended during the wait, which has extended the deadline. Keep waiting.
+                Err(RecvTimeoutError::Timeout) if !deadline.left().is_zero() => {}
+                received => return received,
+            }
+        }
+    }
+
+    fn thread_ended(&self) -> Problem {
+        Problem::NotRun(self.missing.clone().unwrap_or_else(|| "the worker thread has already exited".to_owned()))
+    }
+
+    fn note(&mut self, event: WorkerEvent) {
+        match event {
+            WorkerEvent::Crashed(report) => drop(self.crash.get_or_insert(report)),
+            WorkerEvent::Released => (self.released, self.is_busy) = (true, false),
+            WorkerEvent::Done(number, result, _) => {
+                self.is_busy &= number != self.number;
+                // The result may hold the fixture of an abandoned init hook. Leak it, because dropping a user's value
+                // here could block or panic.
+                std::mem::forget(result);
+            }
+            WorkerEvent::Interrupted | WorkerEvent::Place(_) | WorkerEvent::Ending(_) => {}
+        }
+    }
+
+    /// Waits briefly for an abandoned job to drop the values that it owns. Returns whether the worker thread is free.
+    pub(super) fn settle(&mut self) -> bool {
+        let deadline = *self.settle_by.get_or_insert_with(|| Deadline::after(STOPPED_TEST));
+        while self.is_busy
+            && let Ok(event) = self.next_event(deadline)
+        {
+            self.note(event);
+        }
+        !self.is_busy
+    }
+
+    /// Takes the snapshot of the peers that was made when the latest job ended, or when `take_crash` last returned a
+    /// crash.
+    pub(super) fn take_peers(&mut self) -> Peers {
+        std::mem::take(&mut self.peers)
+    }
+
+    /// Takes the exit report of a linked peer whose crash did not abandon a job. This happens if the worker was idle,
+    /// or was running a job that continues after a crash.
+    pub(super) fn take_crash(&mut self) -> Option<String> {
+        while let Ok(event) = self.inbox.try_recv() {
+            self.note(event);
+        }
+        let report = self.crash.take()?;
+        self.peers = Peers::of(&self.scope);
+        Some(report)
+    }
+
+    /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
+    /// running at the end of the grace period are killed.
+    pub(super) fn conclude(&self, why: &str) -> Conclusion {
+        self.scope.conclude(Occasion::OwnerEnded { why, too_late: Box::pin(self.cancel.grace_expired()) })
+    }
+
+    /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
+    /// scope ended. Returns the limit if the thread is still blocked.
+    pub(super) fn join(&mut self, since: Instant) -> Option<Duration> {
+        self.stop.notify_one();
+        self.tasks = None;
+        let mut limit = match self.cancel.is_interrupted() {
+            true => BLOCKED_INTERRUPTED,
+            false if self.is_busy => BLOCKED_TIMED_OUT,
+            false => BLOCKED_TEST,
+        };
+        while !self.released
+            && let Ok(event) = self.next_event(Deadline::at(since.checked_add(limit)))
+        {
+            if matches!(event, WorkerEvent::Interrupted) {
+                limit = limit.min(timeouts::whole_tenths(timeouts::now() - since) + BLOCKED_INTERRUPTED);
+            }
+            self.note(event);
+        }
+        (!self.released).then_some(limit)
+    }
+}
+
+/// Runs on the worker's thread: builds the runtime, and runs one task after the other.
+fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, events: &mpsc::Sender<WorkerEvent>) {
+    scope.enter_for_good();
+    scope::mark_thread_of_test();
+    let _release = Release(events);
+    // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
+    // guarantees that sending a task fails after that report.
+    let queue = tasks;
+    let own = scope.clone();
+    // Redirect this thread to the test's network before building the runtime, so that the runtime's threads inherit the
+    // redirection.
+    let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
+    match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
+        Ok(runtime) => {
+            while let Ok(Task { number, job, stop, look, is_last, poller, should_panic }) = queue.recv() {
+                let mut stopped = false;
+                let result = catch_unwind(AssertUnwindSafe(|| {
+                    drive(&runtime, async {
+                        let say = |place| drop(events.send(WorkerEvent::Place(place))); // The worker may have gone.
+                        tokio::select! {
+                            result = poller.runs(awaits::observed(job(), &look, say)) => result,
+                            () = stop.notified() => {
+                                stopped = true;
+                                Ok(None)
+                            }
+                        }
+                    })
+                }));
+                let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
+                if let Err(Problem::Returned(ErrorProblem { location: None, .. })) = &result {
+                    // Read the peers' pending output, and wait briefly for peers that are exiting. For an error from
+                    // the test's own code, `failure::met` has already done this, but not for an error that the harness
+                    // itself created.
+                    scope::settle(scope);
+                }
+                let problem =
+                    result.as_ref().err().filter(|problem| !(should_panic && problem.panic_message().is_some()));
+                // Sending fails, here and below, only if the `Worker` has been dropped.
+                if problem.is_some() {
+                    let _ = events.send(WorkerEvent::Ending(number));
+                }
+                let peers = Box::new(Peers::after(scope, problem));
+                let _ = events.send(WorkerEvent::Done(number, result, peers));
+                // A current-thread runtime runs tasks only during a job. After the last job, it can therefore be
+                // dropped without waiting for the scope to end. If the job was stopped, keep the runtime until the
+                // scope has ended.
+                if is_last && !stopped && spec.flavor == Flavor::CurrentThread {
+                    break;
+                }
+            }
+            drop(runtime);
+        }
+        Err(error) => {
+            if let Ok(Task { number, job, .. }) = queue.recv() {
+                // Drop the job, because its fixtures may hold resources that the next attempt needs. For example,
+                // building the runtime may have failed for lack of file descriptors.
+                drop(job);
+                let _ = events.send(WorkerEvent::Done(number, Err(Problem::NotRun(error.to_string())), Box::default()));
+            }
+        }
+    }
+}
+
+/// A guard that reports the exit of the worker thread, even if tokio panics because it cannot start threads.
+struct Release<'a>(&'a mpsc::Sender<WorkerEvent>);
+
+impl Drop for Release<'_> {
+    fn drop(&mut self) {
+        let _ = self.0.send(WorkerEvent::Released); // Fails if the worker has given up.
+    }
+}
+
+/// Converts a caught panic into a problem. Must run on the thread that panicked.
+pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
+    let payload = match payload.downcast::<Skip>() {
+        Ok(skip) => return Problem::Skipped(skip.0),
+        Err(payload) => payload,
+    };
+    let message = panic::message(&*payload);
+    if !payload.is::<&str>() && !payload.is::<String>() {
+        // The payload has a user's type. Dropping it could panic again, so it is leaked.
+        std::mem::forget(payload);
+    }
+    let number = scope::scope().and_then(|scope| scope.panics().find(&message));
+    let (at, location) = panic::when_and_where(&message).unzip();
+    let location = location.as_deref().and_then(Location::parse);
+    Problem::Panicked(PanicProblem { message, at, location, number, backtrace: None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    struct Panics;
+
+    impl Drop for Panics {
+        fn drop(&mut self) {
+            panic!("still in use");
+        }
+    }
+
+    #[test]
+    fn a_job_that_cannot_run_is_leaked() {
+        let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
+        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], false);
+        assert!(worker.run(Duration::MAX, Purpose::OnlyWork, Box::new(|| Box::pin(async { Ok(None) }))).is_ok());
+        while !worker.released {
+            let event = worker.inbox.recv().expect("its thread ends");
+            worker.note(event);
+        }
+        let fixture = Panics;
+        let job: Job = Box::new(|| {
+            Box::pin(async {
+                drop(fixture);
+                Ok(None)
+            })
+        });
+        assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Problem::NotRun(_))));
+        worker.conclude("the test ended");
+    }
+}

@@ -1,0 +1,58 @@
+//! Numeric settings from the command line or the environment.
+//!
+//! An invalid value is an error: a typo must not lift a limit.
+
+use peer_base::util::setting;
+use peer_base::util::timeouts::debugged;
+use peer_runtime::process::launch;
+use peer_runtime::resources::slots;
+
+/// Settings from the command line, or else from the environment.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Settings {
+    /// The maximum number of nodes that run at once, counted across all of this user's test runs.
+    pub(crate) jobs: Option<u32>,
+    /// How many nodes of this run may run at once.
+    pub(crate) threads: Option<u32>,
+    /// The seed for shuffling.
+    pub(crate) seed: Option<u64>,
+    /// The factor by which every time limit is multiplied, like Common Test's `multiply_timetraps`.
+    pub(crate) factor: Option<f64>,
+}
+
+impl Settings {
+    /// Fills in each unset setting from the environment. An error holds one message for each invalid variable.
+    pub(crate) fn or_environment(self) -> Result<Self, Vec<String>> {
+        let jobs = |text: &str| setting::number(text, 1..=slots::MOST);
+        let threads = |text: &str| setting::number(text, 1..=u32::MAX);
+        let seed = |text: &str| setting::number(text, 0..=u64::MAX);
+        let problems = &mut setting::invalid_switches().collect();
+        let settings = Self {
+            jobs: read(self.jobs, "PEER_JOBS", jobs, "how many nodes run at once, in all your runs together", problems),
+            // Libtest reads the same variable.
+            threads: read(self.threads, "RUST_TEST_THREADS", threads, "how many nodes this run uses at once", problems),
+            seed: read(self.seed, "PEER_SEED", seed, "the seed of random orders", problems),
+            factor: read(self.factor, "PEER_TIMETRAP_FACTOR", setting::factor, "multiplies all time limits", problems),
+        };
+        problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
+        problems.extend(launch::problem().map(|problem| format!("{}: {problem}", launch::PLACEMENT)));
+        if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
+    }
+}
+
+/// Returns `set` if it has a value. Otherwise parses the environment variable `name`, and adds any error to `problems`.
+fn read<N>(
+    set: Option<N>,
+    name: &str,
+    parse: fn(&str) -> Result<N, String>,
+    what: &str,
+    problems: &mut Vec<String>,
+) -> Option<N> {
+    let parse = |text: &str| parse(text).map_err(|valid| format!("{valid} ({what})"));
+    set.or_else(|| setting::variable(name, parse).map_err(|problem| problems.push(problem)).ok()?)
+}
+
+/// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.
+pub(crate) fn shows_output_at_once() -> bool {
+    setting::is_on("RUST_TEST_NOCAPTURE") || debugged().is_some()
+}

@@ -1,0 +1,56 @@
+//! Handles SIGTERM under stock libtest: lets the running tests write their reports, and then terminates the process
+//! with that signal.
+
+use std::io::Read;
+use std::os::unix::net::UnixStream;
+use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
+
+use peer_base::util::threads;
+use peer_base::util::timeouts::INTERRUPT_GRACE;
+use peer_runtime::os;
+use rustix::process::Signal;
+
+use crate::run::Cancel;
+use crate::{report, runner};
+
+/// How many tests have started and are not reported yet.
+static UNREPORTED: Mutex<usize> = Mutex::new(0);
+static REPORTED: Condvar = Condvar::new();
+
+static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
+    // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
+    // terminates libtest at once.
+    let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
+    let watched = UnixStream::pair().and_then(|(reader, writer)| {
+        threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
+    });
+    if let Err(error) = watched {
+        report::problems(&[format!("cannot watch signals: {error}; SIGTERM will leave no report")]);
+    }
+    Cancel::default()
+});
+
+/// Calls `test`, which runs and reports one test. If a termination signal has arrived, this function then blocks
+/// forever, to keep libtest from starting the next test.
+pub(super) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
+    let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+    *count() += 1;
+    let result = test(&CANCEL);
+    *count() -= 1;
+    REPORTED.notify_all();
+    while CANCEL.is_interrupted() {
+        std::thread::park();
+    }
+    result
+}
+
+fn terminate(mut signals: UnixStream) {
+    let mut signal = [0];
+    if signals.read_exact(&mut signal).is_ok() {
+        CANCEL.interrupt();
+        let count = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
+        os::die_of(signal[0].into());
+        os::exit_now(128 + i32::from(signal[0]));
+    }
+}
