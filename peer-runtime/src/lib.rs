@@ -5,8 +5,10 @@
 //!
 //! Each module below imports only the modules that are declared before it.
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod util;
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod os;
 
 pub mod diag;
@@ -15,16 +17,20 @@ pub mod api;
 
 mod protocol;
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod resources;
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod process;
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod faults;
 
 pub mod origin;
 
 pub mod scope;
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod hook;
 
 #[cfg(any(test, fuzzing))]
@@ -84,5 +90,6 @@ pub use peer_node::{
 };
 pub use peer_report::facts::disk::loss::FileLoss;
 pub use peer_report::facts::disk::loss::PowerLoss;
-pub use scope::{Entered, Nodes, Scope, allow, eventually, free_port, priv_dir, scope, start, start_link};
+pub use scope::public::{Scope, scope};
+pub use scope::{Entered, Nodes, allow, eventually, free_port, priv_dir, start, start_link};
 pub use scope::{TestWriter, test_writer};

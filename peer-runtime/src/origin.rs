@@ -10,6 +10,7 @@ mod barrier;
 mod boot;
 mod boot_result;
 mod call;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod call_name;
 mod changed_options;
 mod condition;
@@ -17,6 +18,7 @@ mod connection;
 mod console;
 mod control;
 mod crash_site;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod describe;
 pub(crate) mod disk;
 mod down;
@@ -25,21 +27,28 @@ pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]
 mod erlang_peer;
 mod executable;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod footprint;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod handle;
 mod heartbeat;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod identity;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod incarnation;
 mod journal;
 mod kind;
 pub(crate) mod last_output;
 mod leaks;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod leniency;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod life;
 mod lifecycle;
 mod line;
 mod line_reader;
 mod line_wait;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod link;
 mod link_probe;
 mod location;
@@ -52,6 +61,7 @@ mod readiness;
 mod release;
 mod resolve;
 mod restart;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod scoped_names;
 mod send;
 mod state_machine;

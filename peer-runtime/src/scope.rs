@@ -1,23 +1,32 @@
 //! A scope owns the peers, mailboxes, console and directory of a test, and cleans them up when it ends. Code outside
 //! any test uses the root scope, which lasts as long as the process.
 
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod barriers;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod conclusion;
 pub(crate) mod console;
 mod current;
 mod events;
 mod eventually;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod handle;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lane;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod nested;
 mod nodes;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod panics;
 mod peers;
 mod program;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod progress;
+pub(crate) mod public;
 mod route;
 mod settle;
 mod stale;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod survivors;
 mod test_output;
 

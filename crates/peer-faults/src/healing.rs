@@ -25,19 +25,19 @@ pub(crate) async fn heal_all() -> Result<(), Error> {
 }
 
 async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
-    if peer.has_disk() {
+    if peer.handle.has_disk() {
         peer.disk().heal_io().await?;
     }
-    if peer.current().life.was_killed() {
+    if peer.handle.current().life.was_killed() {
         match peer.restart().await {
             // This is no error, because the test may have replaced the peer with another one.
             Err(error) if error.is_name_in_use() => {
-                scope.incidents().raise(Doubt::NotRestarted(peer.id().name.to_string()));
+                scope.incidents().raise(Doubt::NotRestarted(peer.handle.id().name.to_string()));
                 Ok(())
             }
             restarted => restarted,
         }
-    } else if peer.is_paused() {
+    } else if peer.handle.is_paused() {
         peer.resume().await
     } else {
         Ok(())

@@ -13,8 +13,10 @@ mod bundle;
 mod cli;
 pub mod declare;
 mod ending;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod event;
 mod everywhere;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod outcome;
 mod plain_test;
 mod plan;
@@ -22,7 +24,9 @@ mod plan;
 mod quit;
 mod registration;
 mod report;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod rerun;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod run;
 mod runner;
 mod running;

@@ -43,15 +43,9 @@ pub(crate) use live::{flush as flush_live, sink as live_sink};
 pub(crate) use plain::problems;
 pub(crate) use plain_test::{PlainReport, print_captured};
 #[cfg(feature = "harness")]
-pub(crate) use reporter::list;
-#[cfg(feature = "harness")]
-pub(crate) use reporter::print;
-#[cfg(feature = "harness")]
-pub(crate) use reporter::start;
+pub(crate) use reporter::{list, print, start};
 #[cfg(feature = "harness")]
 pub(crate) use running::print_running;
 #[cfg(feature = "harness")]
-pub(crate) use settings::Format;
-#[cfg(feature = "harness")]
-pub(crate) use settings::ReportSettings;
+pub(crate) use settings::{Format, ReportSettings};
 pub(crate) use uncaptured::{print_cleared, print_note};

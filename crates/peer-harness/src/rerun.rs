@@ -3,8 +3,7 @@
 use std::env;
 
 use peer_base::util::{name, setting};
-use peer_runtime::util::cargo::test_target;
-use peer_runtime::util::cargo::test_target::{Build, Built};
+use peer_runtime::util::cargo::test_target::{self, Build, Built};
 
 use super::declare::Test;
 use super::runner;

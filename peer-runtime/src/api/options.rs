@@ -59,20 +59,14 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
-    #[doc(hidden)]
-    pub name: Option<String>,
-    #[doc(hidden)]
-    pub longnames: Option<bool>,
-    #[doc(hidden)]
-    pub host: Option<String>,
-    #[doc(hidden)]
-    pub peer_down: Option<PeerDown>,
-    #[doc(hidden)]
-    pub crashes: Option<Crashes>,
+    pub(crate) name: Option<String>,
+    pub(crate) longnames: Option<bool>,
+    pub(crate) host: Option<String>,
+    pub(crate) peer_down: Option<PeerDown>,
+    pub(crate) crashes: Option<Crashes>,
     #[doc(hidden)]
     pub ports: NamedPorts,
-    #[doc(hidden)]
-    pub on: Option<Host>,
+    pub(crate) on: Option<Host>,
     /// The peer's endpoint in a test network. `None` means that the option is not set. `Some(None)` keeps the peer
     /// outside the network of its scope.
     #[doc(hidden)]
@@ -83,57 +77,42 @@ pub struct StartOptions {
     pub release: Option<String>,
     #[doc(hidden)]
     pub program: Option<Exec>,
-    #[doc(hidden)]
-    pub erlang: Option<Erlang>,
+    pub(crate) erlang: Option<Erlang>,
     #[doc(hidden)]
     pub ready: Option<Ready>,
-    #[doc(hidden)]
-    pub connection: Connection,
+    pub(crate) connection: Connection,
     #[doc(hidden)]
     pub args: Vec<OsString>,
     #[doc(hidden)]
     pub env: Vec<(OsString, EnvValue)>,
     /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
-    #[doc(hidden)]
-    pub clears_env: bool,
+    pub(crate) clears_env: bool,
     /// A setting that peers do not support, found in the `Command` from which these options were converted. Such a
     /// setting makes the start fail.
-    #[doc(hidden)]
-    pub unsupported: Option<command::Unsupported>,
+    pub(crate) unsupported: Option<command::Unsupported>,
     #[doc(hidden)]
     pub current_dir: Option<PathBuf>,
-    #[doc(hidden)]
-    pub own_dir: bool,
-    #[doc(hidden)]
-    pub disk: bool,
+    pub(crate) own_dir: bool,
+    pub(crate) disk: bool,
     #[doc(hidden)]
     pub fillable: bool,
     #[doc(hidden)]
     pub incremental_syncs: bool,
     #[doc(hidden)]
     pub files: Vec<PathBuf>,
-    #[doc(hidden)]
-    pub wait_boot: WaitBoot,
-    #[doc(hidden)]
-    pub shutdown: Shutdown,
-    #[doc(hidden)]
-    pub detached: Option<bool>,
-    #[doc(hidden)]
-    pub post_process_args: Option<PostProcess>,
-    #[doc(hidden)]
-    pub input: Input,
-    #[doc(hidden)]
-    pub separate_stderr: bool,
-    #[doc(hidden)]
-    pub frame_limit: Option<usize>,
+    pub(crate) wait_boot: WaitBoot,
+    pub(crate) shutdown: Shutdown,
+    pub(crate) detached: Option<bool>,
+    pub(crate) post_process_args: Option<PostProcess>,
+    pub(crate) input: Input,
+    pub(crate) separate_stderr: bool,
+    pub(crate) frame_limit: Option<usize>,
     /// The names of the boolean options that were explicitly set to `false`. A restart needs this list to tell `false`
     /// from an omitted option, which keeps its previous value.
-    #[doc(hidden)]
-    pub turned_off: Vec<&'static str>,
+    pub(crate) turned_off: Vec<&'static str>,
     /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
     /// restarts.
-    #[doc(hidden)]
-    pub serial: u64,
+    pub(crate) serial: u64,
     /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
     /// takes the label out of the options.
     #[doc(hidden)]

@@ -104,7 +104,9 @@ impl fmt::Display for Warning {
 pub struct Policy {
     /// Applies to the peers that have no option `crashes` of their own.
     pub crashes: Crashes,
+    /// Whether warnings fail the test.
     pub is_strict: bool,
+    /// Whether leaks fail the test, even if it is not strict.
     pub forbids_leaks: bool,
     /// One bit for each allowed kind of warning.
     pub allowed: u32,
@@ -121,6 +123,7 @@ impl Policy {
         Self { is_strict: setting::is_on("PEER_STRICT"), ..Self::default() }
     }
 
+    /// Adds these kinds to the allowed warnings.
     pub fn allowing(self, kinds: &[Warning]) -> Self {
         Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
     }

@@ -45,7 +45,7 @@ pub(super) enum ConnectionEvent {
 
 /// State that all reader tasks of one peer share.
 #[derive(Clone)]
-pub struct ConnectionContext {
+pub(super) struct ConnectionContext {
     pub(super) peer: Arc<Incarnation>,
     pub(super) token: [u8; 32],
     pub(super) events: mpsc::UnboundedSender<ConnectionEvent>,

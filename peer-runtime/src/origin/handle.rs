@@ -133,6 +133,43 @@ pub struct Handle {
 }
 
 impl Handle {
+    /// The peer's label and its unique name within its scope.
+    pub fn id(&self) -> &NodeId {
+        &self.launch_spec().id
+    }
+
+    pub fn is(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other)
+    }
+
+    pub fn has_disk(&self) -> bool {
+        self.launch_spec().disk.is_some()
+    }
+
+    pub fn is_paused(&self) -> bool {
+        let current = self.current();
+        current.pause.is_paused() && !current.life.is_down()
+    }
+
+    pub fn leniency(&self) -> &Leniency {
+        &self.launch_spec().leniency
+    }
+
+    /// Completes when a restart has spawned the next process after this call. That process may still be booting.
+    pub fn next_process(&self) -> impl Future<Output = ()> {
+        self.replaced.notified()
+    }
+
+    /// Describes an injected fault among the peer's output lines.
+    pub fn note_fault(&self, text: &str) {
+        self.current().console.fault(text);
+    }
+
+    /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
+    pub fn after_restart(&self, prepare: AfterRestart) {
+        let _ = self.after_restart.set(prepare);
+    }
+
     pub(super) fn new(launch_spec: LaunchSpec, current: Arc<Incarnation>) -> Arc<Self> {
         Arc::new(Self {
             first: Revision { launch_spec, next: OnceLock::new() },
@@ -153,7 +190,7 @@ impl Handle {
         self.first.newest().next.get_or_init(|| Box::new(Revision { launch_spec, next: OnceLock::new() }));
     }
 
-    pub(super) fn current(&self) -> Arc<Incarnation> {
+    pub fn current(&self) -> Arc<Incarnation> {
         Arc::clone(&self.current.lock())
     }
 

@@ -47,7 +47,10 @@ use crate::diag::state::PeerState;
 /// ```
 #[derive(Clone)]
 pub struct Peer {
-    pub(super) handle: Arc<Handle>,
+    // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they would hide those of
+    // users' extension traits.
+    #[doc(hidden)]
+    pub handle: Arc<Handle>,
 }
 
 impl Peer {
@@ -479,43 +482,13 @@ impl Peer {
 
     /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host
     /// if another peer has the same name.
-    #[doc(hidden)]
-    pub fn id(&self) -> &NodeId {
+    pub(crate) fn id(&self) -> &NodeId {
         &self.handle.launch_spec().id
     }
 
-    #[doc(hidden)]
-    pub fn has_disk(&self) -> bool {
-        self.handle.launch_spec().disk.is_some()
-    }
-
-    #[doc(hidden)]
-    pub fn is_paused(&self) -> bool {
-        let current = self.current();
-        current.pause.is_paused() && !current.life.is_down()
-    }
-
     /// The current process of the peer, which a restart replaces.
-    #[doc(hidden)]
-    pub fn current(&self) -> Arc<Incarnation> {
+    pub(crate) fn current(&self) -> Arc<Incarnation> {
         self.handle.current()
-    }
-
-    #[doc(hidden)]
-    pub fn leniency(&self) -> &super::leniency::Leniency {
-        &self.handle.launch_spec().leniency
-    }
-
-    /// Completes when a restart has spawned the next process after this call. That process may still be booting.
-    #[doc(hidden)]
-    pub fn next_process(&self) -> impl Future<Output = ()> {
-        self.handle.replaced.notified()
-    }
-
-    /// Describes an injected fault among the peer's output lines.
-    #[doc(hidden)]
-    pub fn note_fault(&self, text: &str) {
-        self.current().console.fault(text);
     }
 
     #[doc(hidden)]
@@ -523,13 +496,7 @@ impl Peer {
         Self { handle }
     }
 
-    #[doc(hidden)]
-    pub fn is(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.handle, &other.handle)
-    }
-
-    #[doc(hidden)]
-    pub fn weak(&self) -> Weak<Handle> {
+    pub(crate) fn weak(&self) -> Weak<Handle> {
         Arc::downgrade(&self.handle)
     }
 }

@@ -7,7 +7,6 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::handle::AfterRestart;
 use super::handle::{LaunchSpec, Restarting};
 use super::lifecycle::io_thread_ended;
 use super::peer::Peer;
@@ -90,12 +89,6 @@ impl Peer {
         options: O,
     ) -> impl Future<Output = Result<(), Error>> + Send + use<O> {
         restart(self.clone(), Some(Box::new(options.into())))
-    }
-
-    /// Sets the callback that runs after each restart. Only the first call to this method has an effect.
-    #[doc(hidden)]
-    pub fn after_restart(&self, prepare: AfterRestart) {
-        let _ = self.handle.after_restart.set(prepare);
     }
 }
 

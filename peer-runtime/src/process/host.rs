@@ -8,26 +8,10 @@ mod none;
 mod relayed;
 
 #[cfg(not(hosts))]
-pub(crate) use none::HostConnection;
-#[cfg(not(hosts))]
-pub(crate) use none::HostLease;
-#[cfg(not(hosts))]
-pub(crate) use none::connect;
-#[cfg(not(hosts))]
 pub use none::leave_all;
 #[cfg(not(hosts))]
-pub(crate) use none::serve_if_asked;
-#[cfg(not(hosts))]
-pub(crate) use none::spawn_beside;
-#[cfg(hosts)]
-pub(crate) use relayed::HostConnection;
-#[cfg(hosts)]
-pub(crate) use relayed::HostLease;
-#[cfg(hosts)]
-pub(crate) use relayed::connect;
+pub(crate) use none::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
 #[cfg(hosts)]
 pub use relayed::leave_all;
 #[cfg(hosts)]
-pub(crate) use relayed::serve_if_asked;
-#[cfg(hosts)]
-pub(crate) use relayed::spawn_beside;
+pub(crate) use relayed::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};

@@ -14,17 +14,7 @@ mod program;
 pub(crate) mod proxy_shell;
 
 #[cfg(hosts)]
-pub(crate) use host::Executable;
-#[cfg(hosts)]
-pub(crate) use host::NEEDS;
-#[cfg(hosts)]
-pub(crate) use host::NOT_REMOVED;
-#[cfg(hosts)]
-pub(crate) use host::connector;
-#[cfg(hosts)]
-pub(crate) use host::sets_directory;
-#[cfg(hosts)]
-pub(crate) use host::sets_variable;
+pub(crate) use host::{Executable, NEEDS, NOT_REMOVED, connector, sets_directory, sets_variable};
 use peer_base::util::name;
 use peer_node::diag::error::Error;
 use peer_node::protocol::wire::{MAIN, SELF};

@@ -21,8 +21,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts;
 
-use crate::os;
-use crate::os::secure_dir;
+use crate::os::{self, secure_dir};
 
 mod budget;
 mod lock;

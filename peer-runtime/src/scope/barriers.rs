@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts;
-use peer_base::util::timeouts::Deadline;
+use peer_base::util::timeouts::{self, Deadline};
 use peer_node::api::barrier::{Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::diag::error::Break;
 

@@ -43,7 +43,6 @@ pub struct Conclusion {
 
 impl Scope {
     /// Ends the scope, and returns each incident that the test did not ask for. It blocks the calling thread.
-    #[doc(hidden)]
     pub fn conclude(&self, occasion: Occasion<'_>) -> Conclusion {
         let mut conclusion = Conclusion::default();
         let Occasion::OwnerEnded { why, too_late } = occasion else {

@@ -53,18 +53,7 @@ pub fn root() -> &'static Scope {
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
 
-/// Returns the scope of the calling thread.
-///
-/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`.
-///
-/// A thread that a test starts does not inherit the test's scope, and must call [`enter`](Scope::enter). Without that
-/// call, this function returns `None` on a thread that descends from a `#[peer_test]`. On any other thread, it returns
-/// the scope of the whole executable.
-///
-/// ```
-/// let scope = peer::scope().expect("a program has a scope");
-/// assert!(format!("{scope:?}").contains("this program"));
-/// ```
+/// Returns the scope of the calling thread. See [`crate::scope()`].
 pub fn scope() -> Option<Scope> {
     let has_root = || MARK.get().is_none_or(|mark| mark.is_some_and(|mark| !mark.is_set()));
     entered().or_else(|| PLAIN_TEST.get()?()).or_else(|| has_root().then(|| root().clone()))
@@ -76,6 +65,7 @@ pub(super) fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
+/// Whether the calling thread has entered a scope.
 pub fn has_entered() -> bool {
     entered().is_some()
 }
@@ -93,13 +83,14 @@ fn no_scope(operation: impl Into<String>) -> Error {
     Error::new(ErrorKind::NoScope, operation, what).hint(ENTER)
 }
 
+/// Returns the scope of the calling thread, or the error for `operation` if there is none or it has ended.
 pub fn checked(operation: &str) -> Result<Scope, Error> {
     let scope = scope().ok_or_else(|| no_scope(operation))?;
     scope.check(operation)?;
     Ok(scope)
 }
 
-/// A guard, returned by [`Scope::enter`], that keeps the thread in a scope until the guard is dropped. Drop nested
+/// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope until the guard is dropped. Drop nested
 /// guards in reverse order of creation.
 ///
 /// ```
@@ -122,14 +113,11 @@ impl Drop for Entered {
 
 impl Scope {
     /// Makes the calling thread belong to this scope until the returned guard is dropped.
-    ///
-    /// See [`Scope`] for an example.
     pub fn enter(&self) -> Entered {
         Entered { previous: set(Some(self.clone())), _thread: std::marker::PhantomData }
     }
 
     /// Makes the calling thread belong to this scope permanently.
-    #[doc(hidden)]
     pub fn enter_for_good(&self) {
         set(Some(self.clone()));
     }

@@ -33,23 +33,7 @@ pub use records::Attachment;
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 
-/// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
-///
-/// Each test has a scope, which is current on the test's own thread. For a `#[peer_test]`, it is also current on all
-/// threads of the test's runtime. On any other thread, call [`enter`](Self::enter). A program that is not a test has
-/// one scope, which ends with the program.
-///
-/// ```
-/// use peer::prelude::*;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let scope = peer::scope().expect("a program has a scope");
-/// let thread = std::thread::spawn(move || {
-///     let _entered = scope.enter();
-///     peer::mailbox::<u32>("inbox") // the same as everywhere else in the scope
-/// });
-/// # drop(thread.join());
-/// # Ok(()) }
-/// ```
+/// Owns the resources of a test or of the whole process. Users see it through [`crate::Scope`].
 #[derive(Clone)]
 pub struct Scope(pub(super) Arc<ScopeState>);
 
@@ -87,7 +71,6 @@ impl Scope {
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
-    #[doc(hidden)]
     pub fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name));
         Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
@@ -127,7 +110,6 @@ impl Scope {
         }))
     }
 
-    #[doc(hidden)]
     pub fn name(&self) -> &str {
         &self.0.name
     }
@@ -143,17 +125,14 @@ impl Scope {
     }
 
     /// Returns the id of the scope, which is unique within this process.
-    #[doc(hidden)]
     pub fn id(&self) -> u64 {
         self.0.mailboxes.id()
     }
 
-    #[doc(hidden)]
     pub fn is_test(&self) -> bool {
         self.0.listener.is_some()
     }
 
-    #[doc(hidden)]
     pub fn start(&self, options: StartOptions, linked: bool) -> Start {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
@@ -176,14 +155,12 @@ impl Scope {
         }
     }
 
-    #[doc(hidden)]
     pub fn network(&self) -> &ScopeNetwork {
         &self.0.network
     }
 
     /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
     /// prints a note.
-    #[doc(hidden)]
     pub fn on_network_lost(&self) -> OnLost {
         let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
         Box::new(move |report| match listener {
@@ -192,37 +169,31 @@ impl Scope {
         })
     }
 
-    #[doc(hidden)]
     pub fn barriers(&self) -> &Arc<Barriers> {
         &self.0.barriers
     }
 
     /// Returns the scopes of the enclosing groups, outermost first.
-    #[doc(hidden)]
     pub fn outer(&self) -> &[Self] {
         &self.0.outer
     }
 
     /// Iterates over this scope and the scopes of the enclosing groups.
-    #[doc(hidden)]
     pub fn and_outer(&self) -> impl Iterator<Item = &Self> {
         std::iter::once(self).chain(self.outer())
     }
 
-    #[doc(hidden)]
     pub fn incidents(&self) -> &Arc<Incidents> {
         &self.0.incidents
     }
 
     /// Returns the record of the scope's nemesis and histories. The first call creates it with `new`.
-    #[doc(hidden)]
     pub fn trial<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> Arc<T>) -> Arc<T> {
         Arc::clone(self.0.trial.get_or_init(|| new())).downcast().expect("all trials have the same type")
     }
 
     /// Returns the counter of the history operations and cleanup jobs that are in progress. While one of them runs, a
     /// peer's error may go to that operation or job and never reach the test.
-    #[doc(hidden)]
     pub fn consumers(&self) -> &Arc<Consumers> {
         &self.0.consumers
     }
@@ -236,7 +207,6 @@ impl Scope {
     }
 
     /// Returns the record of the test's own output and of its `eventually` attempts.
-    #[doc(hidden)]
     pub fn lane(&self) -> &Lane {
         &self.0.lane
     }

@@ -40,7 +40,7 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
-pub struct Process {
+pub(super) struct Process {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
     /// Whether code outside the scope has a handle to the peer.
@@ -76,7 +76,7 @@ impl Peers {
         check: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut entries = self.entries.lock();
-        let known = entries.iter().find(|known| known.peer.is(peer));
+        let known = entries.iter().find(|known| known.peer.handle.is(&peer.handle));
         // Check while holding the lock, to avoid a race with the end of the scope. Either the ending scope finds this
         // peer, or this check sees that the scope has ended.
         if !known.is_some_and(|known| known.survives) {

@@ -15,7 +15,6 @@ static STALE: Mutex<Vec<(Weak<Handle>, String)>> = Mutex::new(Vec::new());
 
 impl Scope {
     /// Records the peers that were stopped when this scope ended but that still have a handle.
-    #[doc(hidden)]
     pub fn note_stale_handles(&self) {
         for peer in self.0.peers.held() {
             if peer.current().life.state() == PeerState::Down(Reason::ScopeEnded) {

@@ -86,7 +86,6 @@ impl Scope {
     }
 
     /// Lets the linked peers that still have a handle survive this scope. Returns the names of those that are running.
-    #[doc(hidden)]
     pub fn spare_held(&self) -> Vec<Arc<str>> {
         let spared = if self.has_ended() { Vec::new() } else { self.0.peers.spare_held() };
         if !spared.is_empty() {
@@ -110,13 +109,11 @@ impl Scope {
     }
 
     /// The survivors of other tests that this test may depend on, in their current state.
-    #[doc(hidden)]
     pub fn shared_peers(&self) -> Vec<Snapshot> {
         self.shared().iter().map(|(_, peer)| Snapshot::of(&peer.current)).collect()
     }
 
     /// Returns what the survivors of other tests have printed since this scope began, if this test may depend on them.
-    #[doc(hidden)]
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
@@ -130,7 +127,6 @@ impl Scope {
     }
 
     /// The exits of the peers that are not linked to this test, but that it may depend on.
-    #[doc(hidden)]
     pub fn unlinked_exits(&self) -> Vec<UnlinkedExit> {
         let own = self.and_outer().flat_map(|scope| scope.0.peers.survivors()).filter(|peer| !peer.is_linked);
         let shared = self.shared().into_iter().map(|(other, peer)| (peer, other.has_ended()));
@@ -144,7 +140,6 @@ impl Scope {
 
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
     /// its peers.
-    #[doc(hidden)]
     pub fn forget_peers(&self) {
         self.0.peers.clear(Process::matters);
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the

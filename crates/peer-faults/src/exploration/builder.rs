@@ -10,8 +10,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::diag::caveat::Doubt;
 use peer_runtime::origin::Peer;
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -210,7 +209,7 @@ impl Run {
     }
 
     async fn replay(&self, saved: SavedState, check: Check<'_>) -> Result<Coverage, Error> {
-        self.node.current().kill(OPERATION).await;
+        self.node.handle.current().kill(OPERATION).await;
         let (checker, mut hidden) = self.checker(check)?;
         let coverage = Self::check_saved(saved, checker).await;
         conclude(coverage, hidden.restore())

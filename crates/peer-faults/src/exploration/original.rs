@@ -32,7 +32,8 @@ impl Original {
         let directory = given.canonicalize()?;
         let is_exclusive = is_serial || is_server(options) || mentions(options, given) || mentions(options, &directory);
         // The crash state has the files already, unless the workload has deleted them.
-        let options = StartOptions { files: Vec::new(), ..options.clone() };
+        let mut options = options.clone();
+        options.files.clear();
         Ok(Self { options, directory, is_exclusive, is_serial: AtomicBool::new(false) })
     }
 
@@ -49,7 +50,9 @@ impl Original {
     /// directory, its path leads to `state` from now on.
     pub(super) fn options_for(&self, state: &Path) -> io::Result<StartOptions> {
         if !self.is_exclusive {
-            return Ok(StartOptions { network: None, ..self.options.clone() });
+            let mut options = self.options.clone();
+            options.network = None;
+            return Ok(options);
         }
         self.is_serial.store(true, Ordering::Relaxed);
         vacate(&self.directory)?;

@@ -11,8 +11,7 @@ use peer_report::facts::disk::words::RANGE_SYNC;
 use peer_runtime::api::observation::Observation;
 use peer_runtime::diag::caveat::Doubt;
 use peer_runtime::origin::Peer;
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 
 use super::finding::{error, io_error};
 use super::strays::Strays;
@@ -42,7 +41,7 @@ impl<'a> Session<'a> {
 
     /// Kills the node. Returns its crash points and the log of acknowledgements.
     pub(super) async fn finish(self) -> Result<(Recording, Vec<u8>), Error> {
-        let current = self.node.current();
+        let current = self.node.handle.current();
         current.kill(OPERATION).await;
         if let Some(exit) = current.life.unexpected_exit().filter(|it| it.is_unknown_crash()) {
             exit.observations.add(Observation::Error);

@@ -54,11 +54,11 @@ impl Cluster {
     /// Checks that each node has a directory on this machine, in which no other node works.
     fn check_directories(&self) -> Result<(), String> {
         for node in &self.nodes {
-            let name = node.id().shown();
+            let name = node.handle.id().shown();
             if node.os_pid().is_none() {
                 return Err(format!("`{name}` runs on another host, where the nemesis cannot damage files"));
             }
-            let directory = node.own_dir().ok_or_else(|| {
+            let directory = node.handle.own_dir().ok_or_else(|| {
                 format!(
                     "`{name}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or `own_dir: true` to \
                      `ct_peer!`"
@@ -66,23 +66,25 @@ impl Cluster {
             })?;
             let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
             let is_inside = |path: &Path| real(path).starts_with(real(directory));
-            let shares = |other: &&Peer| !other.is(node) && other.working_dir().is_some_and(is_inside);
+            let shares =
+                |other: &&Peer| !other.handle.is(&node.handle) && other.handle.working_dir().is_some_and(is_inside);
             if let Some(other) = self.nodes.iter().find(shares) {
-                return Err(format!("`{name}` shares its directory with `{}`", other.id().shown()));
+                return Err(format!("`{name}` shares its directory with `{}`", other.handle.id().shown()));
             }
         }
         Ok(())
     }
 
     pub(super) fn has_disks(&self) -> bool {
-        self.nodes.iter().all(Peer::has_disk)
+        self.nodes.iter().all(|node| node.handle.has_disk())
     }
 
     /// Injects a network fault. The fault records its own time span on the report's timeline. Returns `None` if
     /// `action` is not a network fault.
     pub(super) async fn disturb_network(&self, action: &Action, hit: &[Peer]) -> Result<Option<NetFault>, Error> {
         let Some(net) = &self.net else { return Ok(None) };
-        let others: Vec<Peer> = self.nodes.iter().filter(|node| !hit.iter().any(|it| it.is(node))).cloned().collect();
+        let others: Vec<Peer> =
+            self.nodes.iter().filter(|node| !hit.iter().any(|it| it.handle.is(&node.handle))).cloned().collect();
         Ok(Some(match action {
             Action::Isolate => net.isolate(hit).await?,
             Action::Partition => net.partition([hit, &others]).await?,

@@ -31,14 +31,14 @@ pub(super) fn first_failure<F: Future<Output = ()> + Send + 'static, O: Fn() -> 
 /// The time from which the incidents of `node` count: the start of its current process, or of the test if that is later.
 /// A crash from which the node is still down counts in any case.
 fn beginning(node: &Peer, test: &Scope) -> Instant {
-    let process = node.current();
+    let process = node.handle.current();
     let since = process.identity.since.max(test.since());
     process.life.unexpected_exit().map_or(since, |exit| exit.at.min(since))
 }
 
 async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Future<Output = ()>) -> Option<Judged> {
     // The node may belong to a group, or to another test.
-    let (process, mut is_over) = (node.current(), std::pin::pin!(is_over));
+    let (process, mut is_over) = (node.handle.current(), std::pin::pin!(is_over));
     let (name, incidents) = (&*process.identity.name, process.incidents());
     let first = || {
         let failures = incidents.judged(since, Context::Nemesis, test.incidents().policy()).into_iter();
@@ -47,7 +47,7 @@ async fn failure_of(node: Peer, since: Instant, test: Scope, is_over: impl Futur
     };
     // A report may be the beginning of a crash, and the workload may be about to read an exit or to receive a panic.
     let settled = async || {
-        node.current().life.finish_crash().await;
+        node.handle.current().life.finish_crash().await;
         io_thread::run(io_thread::arrived()).await;
         first()
     };

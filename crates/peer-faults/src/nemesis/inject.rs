@@ -62,14 +62,14 @@ impl<'a> Injector<'a> {
             return fault.heal().await.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }));
         }
         // A role may return a peer that is not among the nodes of the nemesis.
-        let is_outside = |node: &&Peer| !self.cluster.nodes.iter().any(|known| known.is(node));
+        let is_outside = |node: &&Peer| !self.cluster.nodes.iter().any(|known| known.handle.is(&node.handle));
         let outsiders = hit
             .iter()
             .filter(is_outside)
             .map(|node| Member::new(node.clone(), self.members.len() as u64, self.recovery));
         let (outsiders, mut members): (Vec<_>, _) = (outsiders.collect(), Vec::new());
         for member in self.members.iter().chain(&outsiders) {
-            if hit.iter().any(|node| node.is(&member.node)) && member.turn().await.is_some() {
+            if hit.iter().any(|node| node.handle.is(&member.node.handle)) && member.turn().await.is_some() {
                 members.push(member);
             }
         }
@@ -98,7 +98,7 @@ impl<'a> Injector<'a> {
             Action::Custom(name) => name.clone(),
             _ => return None,
         };
-        let shown = members.iter().map(|member| member.node.id().shown()).collect::<Vec<_>>().join(", ");
+        let shown = members.iter().map(|member| member.node.handle.id().shown()).collect::<Vec<_>>().join(", ");
         let text = match target {
             Target::All => format!("{label} all"),
             Target::Ranks(_) => format!("{shown}: {label}"),
@@ -108,7 +108,8 @@ impl<'a> Injector<'a> {
     }
 
     fn begin_band(&self, text: String, members: &[&Member]) -> FaultBand {
-        let band = FaultBand::begin(text, members.iter().map(|member| member.node.id().name.to_string()).collect());
+        let band =
+            FaultBand::begin(text, members.iter().map(|member| member.node.handle.id().name.to_string()).collect());
         self.cluster.scope.add_band(&band);
         band
     }
@@ -116,7 +117,7 @@ impl<'a> Injector<'a> {
     /// Runs `work`, during which a fault may keep any node from booting, and any function of the test from succeeding.
     async fn hindering<T>(&self, work: impl Future<Output = T>) -> T {
         let hindered = self.cluster.nodes.iter().filter(|_| self.has_overlaps);
-        let _hindrances: Vec<_> = hindered.map(|node| node.leniency().hinder()).collect();
+        let _hindrances: Vec<_> = hindered.map(|node| node.handle.leniency().hinder()).collect();
         work.await
     }
 
@@ -169,7 +170,7 @@ impl<'a> Injector<'a> {
                 turn.end_restart().await?;
                 let loss = node.disk().power_off(tear.map(|seed| seed.wrapping_add(member.rank))).await?;
                 turn.hold(index, Hold::Down);
-                self.evidence.borrow_mut().lost_power(index, &node.id().name, loss);
+                self.evidence.borrow_mut().lost_power(index, &node.handle.id().name, loss);
             }
             action => {
                 turn.kill().await?;
@@ -177,10 +178,12 @@ impl<'a> Injector<'a> {
                 if let Action::Damage { harm, seed, pattern } = action {
                     let Some(result) = damage_file(member, *harm, *seed, pattern).await? else { return Ok(false) };
                     let text = format!("{harm} ({})", result.as_ref().map_or_else(Miss::to_string, Damage::to_string));
-                    node.note_fault(&text);
-                    bands.borrow_mut().push(self.begin_band(format!("{}: {text}", node.id().shown()), &[member]));
+                    node.handle.note_fault(&text);
+                    bands
+                        .borrow_mut()
+                        .push(self.begin_band(format!("{}: {text}", node.handle.id().shown()), &[member]));
                     let is_damaged = result.is_ok();
-                    self.evidence.borrow_mut().damaged(index, &node.id().name, result);
+                    self.evidence.borrow_mut().damaged(index, &node.handle.id().name, result);
                     return Ok(is_damaged);
                 }
             }
@@ -211,7 +214,7 @@ async fn damage_file(
     let failed = |kind, why: String| Error::new(kind, harm.to_string(), why).on(node.node());
     let pattern = damage::pattern(pattern).map_err(|why| failed(ErrorKind::BadOption, why))?;
     let seed = seed.wrapping_add(*rank);
-    let edit = node.edit_while_down(move |directory| damage::inflict(directory, &pattern, harm, seed));
+    let edit = node.handle.edit_while_down(move |directory| damage::inflict(directory, &pattern, harm, seed));
     edit.await.transpose().map_err(|why| failed(ErrorKind::Io, why.to_string()))
 }
 

@@ -54,7 +54,7 @@ impl Member {
     }
 
     pub(super) fn is_down(&self) -> bool {
-        self.node.current().life.is_down()
+        self.node.handle.current().life.is_down()
     }
 
     /// Returns `None` if the node is down for another reason than a fault.
@@ -84,13 +84,13 @@ impl Member {
     async fn restart(&self, holds: MutexGuard<'_, Holds>) -> Result<(), Error> {
         let _restart = self.restart.lock().await;
         self.is_restart_cut_short.send_replace(false);
-        let old = self.node.current();
-        let (spawned, mut booted) = (self.node.next_process(), pin!(restart_process(self.node.clone(), None)));
+        let old = self.node.handle.current();
+        let (spawned, mut booted) = (self.node.handle.next_process(), pin!(restart_process(self.node.clone(), None)));
         let booted = tokio::select! {
             booted = &mut booted => (booted, drop(holds)).0,
             () = spawned => (drop(holds), booted.await).1,
         };
-        let (mut is_cut_short, process) = (self.is_restart_cut_short.subscribe(), self.node.current());
+        let (mut is_cut_short, process) = (self.is_restart_cut_short.subscribe(), self.node.handle.current());
         if Arc::ptr_eq(&process, &old) {
             // The restart spawned no process. That the old one was allowed to exit does not excuse this failure.
             return booted;
@@ -109,9 +109,9 @@ impl Member {
     async fn prepare(&self) -> Result<(), Error> {
         let mut recovered = Deadline::after(Duration::ZERO);
         loop {
-            match self.node.leniency().watch(run_each(&self.node)).await {
+            match self.node.handle.leniency().watch(run_each(&self.node)).await {
                 (Err(_), true) => {
-                    self.node.leniency().unhindered_for(Duration::ZERO).await;
+                    self.node.handle.leniency().unhindered_for(Duration::ZERO).await;
                     recovered = Deadline::after(self.recovery);
                 }
                 (Err(_), false) if !recovered.left().is_zero() => io_thread::sleep(BETWEEN_ATTEMPTS).await,

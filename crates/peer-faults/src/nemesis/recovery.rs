@@ -123,8 +123,8 @@ impl<'a> Recovery<'a> {
         let when = evidence.episode().map_or("before the first fault".to_owned(), |it| format!("after {it} had ended"));
         let mut lines = vec![format!("{what} within {}, {when}", timeouts::display(self.limit))];
         lines.extend(last_attempt.map(|problem| format!("the last attempt: {problem}")));
-        let down = nodes.iter().filter(|node| node.current().life.is_down());
-        let down: Vec<_> = down.map(|node| format!("`{}`", node.id().name)).collect();
+        let down = nodes.iter().filter(|node| node.handle.current().life.is_down());
+        let down: Vec<_> = down.map(|node| format!("`{}`", node.handle.id().name)).collect();
         lines.extend((!down.is_empty()).then(|| format!("down, but not through a fault: {}", down.join(", "))));
         let error = evidence.with_files(error(ErrorKind::Timeout, lines.join("\n")));
         let histories = self.trial.histories.lock().clone();

@@ -6,8 +6,7 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 use rand::Rng;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;

@@ -9,8 +9,7 @@ use peer_node::diag::error::Error;
 use peer_runtime::api::options::Endpoint;
 use peer_runtime::faults::session::Session;
 use peer_runtime::origin::Peer;
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 use peer_switch::rule::{Effect, Rule};
 use peer_switch::subnet::NODES;
 

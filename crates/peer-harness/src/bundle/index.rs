@@ -10,8 +10,7 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::BUNDLES_KEPT;
-use peer_report::page;
-use peer_report::page::escaped;
+use peer_report::page::{self, escaped};
 use peer_runtime::os::secure_dir;
 use peer_runtime::resources;
 use rustix::fs::{FlockOperation, flock};

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use peer_node::api::ip;
 use peer_node::diag::error::Error;
 use peer_runtime::api::options::{Endpoint, NamedPorts};
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 
 /// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
 /// `Member` as its argument.

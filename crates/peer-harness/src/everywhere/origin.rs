@@ -13,8 +13,7 @@ use peer_report::problem::Problem;
 use peer_report::rank_failure::{RankCause, RankFailure};
 use peer_runtime::origin::call_name::CallName;
 use peer_runtime::origin::{Peer, attach, look_for_end};
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 
 use super::node::{self, Comment, Job, RankError};
 use crate::declare::Test;
@@ -66,7 +65,7 @@ impl Ranks {
         let names: Vec<String> = nodes.iter().map(Peer::node).collect();
         // A node's `home` is the number that identifies its process in mailbox addresses. The node sent this number in
         // its hello message.
-        let homes: Vec<u128> = nodes.iter().map(|node| node.current().link.home().unwrap_or_default()).collect();
+        let homes: Vec<u128> = nodes.iter().map(|node| node.handle.current().link.home().unwrap_or_default()).collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
             let job = Job {
@@ -110,10 +109,10 @@ impl Ranks {
         let node = &self.nodes[rank];
         let of = |cause, message| RankFailure { rank, node: node.node(), cause, message, ..RankFailure::default() };
         self.failed.push(match result.map(|result| node::result(&result)) {
-            Ok(Ok(())) => return self.scope.barriers().rank_leaves(&node.id().name, &node.node()),
+            Ok(Ok(())) => return self.scope.barriers().rank_leaves(&node.handle.id().name, &node.node()),
             Ok(Err(RankError::Panicked { mut panic, at })) => {
-                node.current().panic_received(panic.location());
-                attach(&node.current(), &mut panic);
+                node.handle.current().panic_received(panic.location());
+                attach(&node.handle.current(), &mut panic);
                 let failure = of(RankCause::Panicked, panic.message().to_owned());
                 (RankFailure { at: Some(at), location: Location::parse(panic.location()), ..failure }, Some(panic))
             }
@@ -154,7 +153,9 @@ impl Ranks {
         // Wait longer for nodes that have crashed: their exit is reported only after their stack frames have been
         // symbolized.
         let named = Deadline::after(NAMES);
-        while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].current())) && self.next(named).await {}
+        while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].handle.current()))
+            && self.next(named).await
+        {}
     }
 
     async fn last_comments(&mut self) {
@@ -180,7 +181,7 @@ struct OwnBarriers(Scope);
 
 impl OwnBarriers {
     fn new(scope: &Scope, nodes: &[Peer]) -> Self {
-        scope.barriers().restrict(Some(nodes.iter().map(|node| node.id().name.to_string()).collect()));
+        scope.barriers().restrict(Some(nodes.iter().map(|node| node.handle.id().name.to_string()).collect()));
         Self(scope.clone())
     }
 }

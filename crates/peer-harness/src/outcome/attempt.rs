@@ -11,8 +11,7 @@ use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_runtime::faults::session::NetworkReport;
 use peer_runtime::origin::Snapshot;
-use peer_runtime::scope;
-use peer_runtime::scope::{Attachment, Scope};
+use peer_runtime::scope::{self, Attachment, Scope};
 
 use super::collect::Failure;
 use super::peers::Peers;

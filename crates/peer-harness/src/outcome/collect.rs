@@ -9,8 +9,7 @@ use peer_report::cause::evidence::{Call, Evidence, Exit, Panic, Relation, Role, 
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
-use peer_report::foreign::client_errors;
-use peer_report::foreign::client_errors::mentions;
+use peer_report::foreign::client_errors::{self, mentions};
 use peer_report::problem::Problem;
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
 use peer_runtime::origin::Snapshot;

@@ -9,8 +9,7 @@ use peer_runtime::scope::Scope;
 use super::evidence;
 use crate::event::Note;
 use crate::outcome::AttemptOutcome;
-use crate::report;
-use crate::report::PlainReport;
+use crate::report::{self, PlainReport};
 
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.

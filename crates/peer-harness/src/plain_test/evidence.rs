@@ -4,8 +4,7 @@
 use peer_base::util::io_thread;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
-use peer_runtime::scope;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Scope};
 
 use crate::outcome::{AttemptOutcome, Peers};
 use crate::run::nemesis;

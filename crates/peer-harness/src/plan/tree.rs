@@ -2,8 +2,7 @@
 
 use peer_node::protocol::registry::SourceLocation;
 
-use crate::declare;
-use crate::declare::{GROUPS, Group, HOOKS, Hook, Moment, Test};
+use crate::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
 
 /// A group and everything in it. The root of the tree is the suite, which contains everything that will run.
 pub(crate) struct Branch {

@@ -5,8 +5,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 
 use peer_base::util::{setting, truncate};
-use peer_report::bundle_texts;
-use peer_report::bundle_texts::Run;
+use peer_report::bundle_texts::{self, Run};
 use peer_report::facts::files::Core;
 use peer_report::json::result_json;
 use peer_report::problem::Problem;

@@ -1,8 +1,7 @@
 //! `--format json`: one line for each event. `docs/src/formats.md` documents the fields.
 
 use peer_report::json::object::Object;
-use peer_report::json::result_json;
-use peer_report::json::result_json::some;
+use peer_report::json::result_json::{self, some};
 
 use super::message::Message;
 use super::settings::Format;

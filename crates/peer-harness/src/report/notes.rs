@@ -9,9 +9,7 @@ use crate::event::{Note, UnitKind};
 mod activity;
 
 #[cfg(feature = "harness")]
-pub(crate) use activity::Activity;
-#[cfg(feature = "harness")]
-pub(crate) use activity::NodeActivity;
+pub(crate) use activity::{Activity, NodeActivity};
 
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {

@@ -17,8 +17,7 @@ use super::terminal::Terminal;
 use super::{json, plain};
 use crate::declare::Test;
 use crate::event::{Event, Events};
-use crate::report::notes;
-use crate::report::notes::Activity;
+use crate::report::notes::{self, Activity};
 
 /// The reporter thread of a run.
 #[derive(Debug)]

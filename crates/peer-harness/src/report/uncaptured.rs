@@ -7,8 +7,7 @@ use std::io::{IsTerminal, Write};
 use peer_base::util::sanitize;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::Verdict;
-use peer_runtime::os;
-use peer_runtime::os::processes;
+use peer_runtime::os::{self, processes};
 
 use super::plain;
 use crate::event::Note;

@@ -2,7 +2,7 @@
 
 use std::future::{Future, poll_fn, ready};
 use std::pin::Pin;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use peer_node::diag::error::Error;
@@ -51,7 +51,7 @@ impl Booting {
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
                 each(node.clone(), rank).await.map_err(returned)?;
-                node.after_restart(again(each, node.weak(), rank));
+                node.handle.after_restart(again(each, Arc::downgrade(&node.handle), rank));
             }
         }
         Ok(Nodes::new(nodes))

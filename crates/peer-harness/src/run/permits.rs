@@ -8,8 +8,7 @@
 use std::sync::Arc;
 
 use peer_base::util::mutex::{Condvar, Mutex};
-use peer_runtime::resources::slots;
-use peer_runtime::resources::slots::Wait;
+use peer_runtime::resources::slots::{self, Wait};
 
 use super::cancel::{Cancel, Subscription};
 

@@ -9,10 +9,8 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 use peer_report::verdict::{SkippedBy, Verdict};
-use peer_runtime::resources::slots;
-use peer_runtime::resources::slots::Wait;
-use peer_runtime::scope;
-use peer_runtime::scope::{Scope, Show};
+use peer_runtime::resources::slots::{self, Wait};
+use peer_runtime::scope::{self, Scope, Show};
 
 use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;

@@ -16,7 +16,7 @@ pub(super) struct Hidden {
 
 /// A setting of a `Command` that a peer cannot have.
 #[derive(Clone, Copy)]
-pub struct Unsupported {
+pub(crate) struct Unsupported {
     pub(super) what: &'static str,
     pub(super) hint: &'static str,
 }

@@ -20,7 +20,7 @@ use crate::protocol::link::handshake::Hello;
 use crate::protocol::link::tcp::Listener;
 
 /// Attaches the origin's ends of the node's pipes.
-pub fn attach(
+pub(in crate::origin) fn attach(
     context: ConnectionContext,
     stdin: OwnedFd,
     frames: Option<OwnedFd>,

@@ -23,7 +23,7 @@ pub(super) async fn prepare(_: &LaunchSpec, _: Option<&Listener>, _: &mut SpawnR
     Ok(ErlangPeer)
 }
 
-pub fn attach(
+pub(super) fn attach(
     _: ConnectionContext,
     _: OwnedFd,
     _: Option<OwnedFd>,

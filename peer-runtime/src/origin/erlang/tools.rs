@@ -34,7 +34,7 @@ fn find(program: &Path, options: &StartOptions) -> Option<PathBuf> {
 }
 
 /// Returns the root directory of the installation that contains `program`.
-pub fn root(program: &Path, options: &StartOptions) -> Option<PathBuf> {
+pub(super) fn root(program: &Path, options: &StartOptions) -> Option<PathBuf> {
     Some(find(program, options)?.canonicalize().ok()?.ancestors().nth(2)?.to_owned())
 }
 

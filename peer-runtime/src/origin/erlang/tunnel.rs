@@ -19,7 +19,7 @@ use crate::origin::connection::{ConnectionContext, FrameReader};
 
 /// Spawns a task that forwards a node's frames through Erlang distribution. The node's first message is its pid. The
 /// task finishes when all frames are handled.
-pub fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
+pub(in crate::origin) fn attach(mut context: ConnectionContext, tasks: &mut Vec<JoinHandle<()>>) -> io::Result<()> {
     let (member, mut process) = context.peer.erlang.take_control().ok_or(io::ErrorKind::NotConnected)?;
     let ((input, received), (output, sent)) = (Packets::pair()?, Packets::pair()?);
     for fd in [&input, &output] {

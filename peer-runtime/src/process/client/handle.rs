@@ -21,9 +21,8 @@ use tokio::sync::{oneshot, watch};
 
 use super::memory;
 use crate::api::peer_ip::HostAddress;
-use crate::os;
-use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
+use crate::os::{self, process_tag::ProcessTag};
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.
 const EXAMINED: Duration = Duration::from_secs(2);

@@ -18,9 +18,8 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::Notify;
 
 use super::handle::ProcessKeeper;
-use crate::os;
-use crate::os::ProcessHandle;
 use crate::os::process_tag::ProcessTag;
+use crate::os::{self, ProcessHandle};
 
 impl ProcessKeeper for KeeperSocket {
     fn request(&self, tag: ProcessTag, request: ProcessRequest) {

@@ -24,7 +24,6 @@ impl Scope {
     /// Removes the scope's directory if the test has passed. Returns the path if the directory is kept instead. The
     /// directory is never removed while a peer that outlives the scope needs it. Call this after the linked peers have
     /// ended.
-    #[doc(hidden)]
     pub fn clear(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         let own = &self.0.resources.priv_dir;
         if !self.is_needed() {
@@ -38,7 +37,6 @@ impl Scope {
 
     /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
     /// still running or can be restarted.
-    #[doc(hidden)]
     pub fn is_needed(&self) -> bool {
         !self.needed_peers().is_empty()
     }
@@ -50,13 +48,11 @@ impl Scope {
     }
 
     /// Returns whether the scope may have files on other hosts.
-    #[doc(hidden)]
     pub fn has_other_hosts(&self) -> bool {
         !self.0.peers.host_leases().is_empty()
     }
 
     /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
-    #[doc(hidden)]
     pub fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
@@ -72,7 +68,6 @@ impl Scope {
 
     /// Waits until the peers that have begun to exit are gone, so that all their crashes are recorded. In a test, this
     /// covers only the linked peers.
-    #[doc(hidden)]
     pub async fn finish_crashes(&self) {
         for peer in self.0.peers.ending(!self.is_test()).await {
             peer.life.wait_gone().await;
@@ -81,7 +76,6 @@ impl Scope {
 
     /// Ends the scope: stops all linked peers according to their shutdown policies, and waits until they are gone. Any
     /// other peers that are paused are resumed.
-    #[doc(hidden)]
     pub async fn end(&self, why: &str) {
         self.end_before(why, Box::pin(std::future::pending())).await;
     }
@@ -110,7 +104,6 @@ impl Scope {
 
     /// Prepares the stop of all peers of these scopes. It begins for all of them at once, because the peers of one scope
     /// may depend on those of another.
-    #[doc(hidden)]
     pub async fn prepare_last_stop(scopes: &[&Self]) {
         drop(Self::prepare_stop(scopes, true, Box::pin(std::future::pending())).await);
         scopes.iter().for_each(|scope| scope.incidents().begin_last_stop());

@@ -25,29 +25,24 @@ pub(super) struct Explorations {
 
 impl Scope {
     /// Counts one more exploration. Returns how many had begun before it.
-    #[doc(hidden)]
     pub fn count_exploration(&self) -> usize {
         self.0.explorations.begun.fetch_add(1, Ordering::Relaxed)
     }
 
-    #[doc(hidden)]
     pub fn progress(&self) -> &Progress {
         &self.0.explorations.progress
     }
 
     /// Prints the result of an exploration. It also becomes a comment, which JSON and JUnit reports contain.
-    #[doc(hidden)]
     pub fn record_exploration(&self, text: String) {
         self.progress().announce(text.clone());
         self.comment(text);
     }
 
-    #[doc(hidden)]
     pub fn set_replayable(&self, replayable: Replayable) {
         *self.0.explorations.replayable.lock() = Some(replayable);
     }
 
-    #[doc(hidden)]
     pub fn replayable(&self) -> Option<Replayable> {
         *self.0.explorations.replayable.lock()
     }

@@ -45,7 +45,6 @@ impl Records {
 
 impl Scope {
     /// Every peer that was started in the scope, in its current state.
-    #[doc(hidden)]
     pub fn peers(&self) -> Vec<Snapshot> {
         // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers
         // first and then the peers, so the reverse order could deadlock.
@@ -57,40 +56,33 @@ impl Scope {
     }
 
     /// The handles of all peers that were started in the scope.
-    #[doc(hidden)]
     pub fn handles(&self) -> Vec<Peer> {
         self.0.peers.all()
     }
 
     /// The labels of the peers that were started in the scope.
-    #[doc(hidden)]
     pub fn labels(&self) -> Labels {
         Labels::new(self.0.names.all())
     }
 
     /// When the scope began.
-    #[doc(hidden)]
     pub fn since(&self) -> Instant {
         self.0.console.since()
     }
 
-    #[doc(hidden)]
     pub fn panics(&self) -> &Panics {
         &self.0.records.panics
     }
 
-    #[doc(hidden)]
     pub fn directory(&self) -> Option<PathBuf> {
         self.0.resources.priv_dir.made()
     }
 
-    #[doc(hidden)]
     pub fn comment(&self, text: String) {
         let bytes = size_of::<String>() + text.len();
         self.0.records.comments.lock().push(text, bytes);
     }
 
-    #[doc(hidden)]
     pub fn comments(&self) -> Vec<String> {
         let (mut comments, dropped) = self.0.records.comments.lock().take();
         if dropped > 0 {
@@ -99,13 +91,11 @@ impl Scope {
         comments
     }
 
-    #[doc(hidden)]
     pub fn add_band(&self, band: &FaultBand) {
         self.0.records.bands.lock().push(band.clone(), 1);
     }
 
     /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
-    #[doc(hidden)]
     pub fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
         for scope in self.and_outer() {
@@ -116,14 +106,12 @@ impl Scope {
     }
 
     /// Adds a file to the bundle that the test leaves if it fails. It replaces an earlier file of this name.
-    #[doc(hidden)]
     pub fn attach(&self, name: &str, content: impl Into<Vec<u8>>) {
         let mut attachments = self.0.records.attachments.lock();
         attachments.retain(|(earlier, _)| earlier != name);
         attachments.push((name.to_owned(), content.into().into()));
     }
 
-    #[doc(hidden)]
     pub fn attachments(&self) -> Vec<Attachment> {
         self.0.records.attachments.lock().clone()
     }
@@ -136,7 +124,6 @@ impl Scope {
 
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
     /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
-    #[doc(hidden)]
     pub fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.records.panics.take(last));

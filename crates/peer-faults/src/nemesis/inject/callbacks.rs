@@ -30,15 +30,15 @@ impl Injector<'_> {
         let mut allowances = Vec::new();
         for member in members.iter().filter(|_| custom.stops_node) {
             // A crash that has already begun is not excused.
-            member.node.current().life.finish_crash().await;
-            allowances.extend(member.turn().await.map(|_| (*member, member.node.leniency().exits.allow())));
+            member.node.handle.current().life.finish_crash().await;
+            allowances.extend(member.turn().await.map(|_| (*member, member.node.handle.leniency().exits.allow())));
         }
         let (_, begun) = at_once(members, async |member| self.call(index, "begin", &custom.begin, member).await).await;
         // From here on only the current process may exit. One that `end` starts must not.
         let mut leavers = Vec::new();
         for (member, _of_any_process) in allowances {
             member.let_leave(index).await;
-            let process = member.node.current();
+            let process = member.node.handle.current();
             leavers.push((member, RefCell::new(Some(process.life.exits.allow())), process));
         }
         let grace = LEAVING.min(self.recovery);
@@ -57,13 +57,13 @@ impl Injector<'_> {
             if self.overlapped.borrow().contains(&index) && !process.life.is_down() {
                 tokio::select! {
                     reason = process.life.wait_gone() => self.doubt_late_exit(index, member, reason),
-                    () = member.node.leniency().unhindered_for(grace) => {}
+                    () = member.node.handle.leniency().unhindered_for(grace) => {}
                 }
             }
-            member.node.current().life.finish_crash().await;
+            member.node.handle.current().life.finish_crash().await;
             allowance.take();
             // Wait again, for an exit that began just before the allowance ended.
-            member.node.current().life.finish_crash().await;
+            member.node.handle.current().life.finish_crash().await;
             self.release(index, member).await
         })
         .await;
@@ -71,21 +71,21 @@ impl Injector<'_> {
     }
 
     fn doubt_late_exit(&self, index: usize, Member { node, .. }: &Member, reason: Reason) {
-        if reason != Reason::Exited(0) && !node.current().life.was_killed() {
-            let (node, fault) = (node.id().name.to_string(), self.steps[index].to_string());
+        if reason != Reason::Exited(0) && !node.handle.current().life.was_killed() {
+            let (node, fault) = (node.handle.id().name.to_string(), self.steps[index].to_string());
             self.cluster.scope.incidents().raise(Doubt::LeftLate { node, fault, reason: reason.to_string() });
         }
     }
 
     /// Calls the function `name` of a custom fault for one node.
     async fn call(&self, index: usize, name: &str, function: &Callback, member: &Member) -> Result<(), Error> {
-        let what = format!("the function `{name}` of `{}` on `{}`", self.steps[index], member.node.id().name);
+        let what = format!("the function `{name}` of `{}` on `{}`", self.steps[index], member.node.handle.id().name);
         tokio::select! {
             biased;
             result = function.call(&member.node) => result.map_err(|failure| {
                 error(ErrorKind::Returned, format!("{what} failed: {failure}\nat {}", failure.location()))
             }),
-            () = member.node.leniency().unhindered_for(self.recovery) => {
+            () = member.node.handle.leniency().unhindered_for(self.recovery) => {
                 let what = format!("{what} did not return within {}", timeouts::display(self.recovery));
                 Err(error(ErrorKind::Timeout, what).hint("if it needs more time, raise `Nemesis::recovery`"))
             }

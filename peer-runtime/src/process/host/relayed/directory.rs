@@ -12,8 +12,7 @@ use peer_base::util::timeouts::Deadline;
 use rustix::fs::FlockOperation::NonBlockingLockExclusive;
 use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, Timespec, Timestamps, UTIME_NOW, flock, statvfs, utimensat};
 
-use crate::os;
-use crate::os::secure_dir;
+use crate::os::{self, secure_dir};
 use crate::protocol::wire::relay::SPARE_DIRECTORY;
 use crate::resources;
 

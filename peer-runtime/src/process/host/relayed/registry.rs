@@ -121,7 +121,7 @@ pub extern "C" fn leave_all() {
 /// Records that a peer uses another host, so that the host can be cleaned up. The lease lasts from the peer's start
 /// until its test ends.
 #[derive(Clone, Debug)]
-pub(crate) struct HostLease {
+pub struct HostLease {
     key: Key,
     has_own_dir: bool,
 }
@@ -133,7 +133,7 @@ impl HostLease {
     }
 
     /// Fetches the files in a directory on the peer's host. Returns `None` if the connection is lost.
-    pub(crate) async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
+    pub async fn fetch(&self, directory: &Path) -> Option<Vec<FetchedFile>> {
         existing(&self.key).filter(|connection| !connection.is_lost())?.fetch(directory).await.ok()
     }
 

@@ -1,0 +1,57 @@
+//! A scope as users see it. The methods that the other crates need stay on the inner type.
+
+use std::fmt;
+
+use super::current::{self, Entered};
+use super::handle;
+
+/// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
+///
+/// Each test has a scope, which is current on the test's own thread. For a `#[peer_test]`, it is also current on all
+/// threads of the test's runtime. On any other thread, call [`enter`](Self::enter). A program that is not a test has
+/// one scope, which ends with the program.
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let scope = peer::scope().expect("a program has a scope");
+/// let thread = std::thread::spawn(move || {
+///     let _entered = scope.enter();
+///     peer::mailbox::<u32>("inbox") // the same as everywhere else in the scope
+/// });
+/// # drop(thread.join());
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Scope(handle::Scope);
+
+/// Returns the scope of the calling thread.
+///
+/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`.
+///
+/// A thread that a test starts does not inherit the test's scope, and must call [`enter`](Scope::enter). Without that
+/// call, this function returns `None` on a thread that descends from a `#[peer_test]`. On any other thread, it returns
+/// the scope of the whole executable.
+///
+/// ```
+/// let scope = peer::scope().expect("a program has a scope");
+/// assert!(format!("{scope:?}").contains("this program"));
+/// ```
+pub fn scope() -> Option<Scope> {
+    current::scope().map(Scope)
+}
+
+impl Scope {
+    /// Makes the calling thread belong to this scope until the returned guard is dropped.
+    ///
+    /// See [`Scope`] for an example.
+    pub fn enter(&self) -> Entered {
+        self.0.enter()
+    }
+}
+
+impl fmt::Debug for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
