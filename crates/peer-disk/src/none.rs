@@ -1,5 +1,6 @@
 //! The stand-in for platforms without simulated disks.
 
+use std::convert::Infallible;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,7 +22,7 @@ pub struct ListenerInbox {
 }
 
 #[derive(Clone, Debug)]
-pub enum Device {}
+pub struct Device(Infallible);
 
 impl Device {
     pub fn new(_: &Path, _: bool, _: bool, _: Observer) -> io::Result<Self> {
@@ -29,11 +30,11 @@ impl Device {
     }
 
     pub async fn before_spawn(&self) -> io::Result<ListenerInbox> {
-        match *self {}
+        match self.0 {}
     }
 
     pub fn after_spawn(&self, _: ListenerInbox) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub fn before_stop(&self, _is_final: bool) {}
@@ -41,7 +42,7 @@ impl Device {
     pub async fn after_end(&self) {}
 
     pub fn stall_flag(&self) -> Arc<AtomicBool> {
-        match *self {}
+        match self.0 {}
     }
 
     pub fn cut_power(&self) {}
@@ -49,50 +50,50 @@ impl Device {
     pub fn cancel_recording(&self) {}
 
     pub async fn record(&self, _log: std::fs::File) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn finish_recording(&self) -> io::Result<Recording> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn excuse_move(&self) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn tear(&self, _seed: u64) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn step(&self) -> Option<PathBuf> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn lose_power(&self, _tear: Option<u64>) -> io::Result<PowerLoss> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn inject(&self, _: SyncFault) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn fill(&self) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn heal(&self) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn heal_io(&self) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn sync(&self) -> io::Result<()> {
-        match *self {}
+        match self.0 {}
     }
 
     pub async fn held(&self) -> Option<PathBuf> {
-        match *self {}
+        match self.0 {}
     }
 }
