@@ -2,7 +2,7 @@
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 mod blocked_call;
-pub(crate) mod cpu_time;
+mod cpu_time;
 mod map;
 mod motion;
 mod ptrace;

@@ -1,7 +1,6 @@
 //! Tracks the TCP connections of this process, and the unanswered requests on them.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::os::fd::RawFd;
 use std::time::{Duration, Instant};
 
 use super::exchange::{self, Exchange, Request, Status};
@@ -55,8 +54,6 @@ impl Seen {
 }
 
 pub(super) struct Connections {
-    /// The sockets of this process when they were last listed.
-    descriptors: Vec<RawFd>,
     /// The open connections, keyed by socket inode.
     open: BTreeMap<u64, (Exchange, Tracked)>,
     closed: VecDeque<Tracked>,
@@ -64,18 +61,14 @@ pub(super) struct Connections {
 
 impl Connections {
     pub(super) const fn new() -> Self {
-        Self { descriptors: Vec::new(), open: BTreeMap::new(), closed: VecDeque::new() }
+        Self { open: BTreeMap::new(), closed: VecDeque::new() }
     }
 
-    /// Lists the sockets again, so that [`update`](Self::update) finds new connections.
-    pub(super) fn list(&mut self) {
-        self.descriptors = Proc::Own.sockets().into_iter().map(|(descriptor, _)| descriptor).collect();
-    }
-
-    /// Reads the counters of the listed connections. Returns the time of that reading.
+    /// Reads the counters of all connections. Returns the time of that reading.
     pub(super) fn update(&mut self) -> Instant {
         let (mut before, now) = (std::mem::take(&mut self.open), Instant::now());
-        for &descriptor in &self.descriptors {
+        // Asking each descriptor for its counters is cheaper than finding out first which ones are sockets.
+        for descriptor in Proc::Own.descriptors() {
             let Some(counters) = os::tcp_counters(descriptor) else { continue };
             let Some(inode) = os::socket_inode(descriptor).filter(|it| !self.open.contains_key(it)) else { continue };
             let new = || {

@@ -84,7 +84,7 @@ impl RequestSnapshots {
     /// Takes a snapshot if one is due. `connections` were read at time `now`; `read_again` reads their current state.
     pub(super) fn update(
         &mut self,
-        pids: &[u32],
+        read_pids: &dyn Fn() -> Vec<u32>,
         (connections, now): (&[Tracked], Instant),
         read_again: impl Fn() -> (Vec<Tracked>, Instant),
     ) {
@@ -110,7 +110,10 @@ impl RequestSnapshots {
         sort::by_key(&mut requests, |(id, seen)| {
             std::cmp::Reverse((completes(*id), seen.request.status, seen.request.sent_at))
         });
-        let mut sockets = None;
+        if requests.is_empty() {
+            return;
+        }
+        let (pids, mut sockets) = (read_pids(), None);
         for (reason, seen) in requests {
             let is_repeated = last.is_some_and(|(id, _)| id == reason);
             let due = self.rested.max(self.next.filter(|_| is_repeated));
@@ -119,7 +122,7 @@ impl RequestSnapshots {
             }
             let status = seen.request.status;
             let may_copy = status != Status::Answered || pids.iter().any(|pid| trace_setting(*pid) == Some(true));
-            let read = || Sockets::of_all(pids);
+            let read = || Sockets::of_all(&pids);
             let server = may_copy.then(|| sockets.get_or_insert_with(read)).and_then(|all| server(all, reason.0));
             let Some((server, sockets)) = server.and_then(|server| Some((server, sockets.take()?))) else {
                 self.ignored.insert(reason);

@@ -13,22 +13,22 @@ use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, setting, threads};
 
 use super::connections::{Connections, Tracked};
+use super::exchange::Status;
 use super::progress::Unchanged;
 use super::snapshots::{Past, RequestSnapshots, UNANSWERED};
-use crate::os::cpu_time;
 
 /// The interval between two readings of the connections. It is also the minimum interval between two snapshots of the
 /// nodes.
 const INTERVAL: Duration = Duration::from_millis(150);
 
-/// Less CPU time than this is an error of measurement. It is too little to open a connection or to start a node.
-const NOISE: Duration = Duration::from_micros(10);
+/// After this time without a new or an open request, the interval grows to [`UNANSWERED`]. A new request is then still
+/// seen before its first snapshot is due.
+const QUIET: Duration = Duration::from_secs(1);
 
 /// A test that is watched.
 struct Test {
-    read_pids: Box<dyn Fn() -> Vec<u32> + Send + Sync>,
-    /// The process ids of the test's nodes on this machine, when they were last read.
-    pids: Mutex<Vec<u32>>,
+    /// Returns the process ids of the test's nodes on this machine.
+    pids: Box<dyn Fn() -> Vec<u32> + Send + Sync>,
     snapshots: Mutex<RequestSnapshots>,
 }
 
@@ -56,11 +56,14 @@ impl fmt::Debug for Watch {
 impl Watch {
     /// Starts watching. `pids` returns the process ids of the test's nodes on this machine.
     pub fn start(pids: impl Fn() -> Vec<u32> + Send + Sync + 'static) -> Self {
-        let test = Arc::new(Test { read_pids: Box::new(pids), pids: Mutex::default(), snapshots: Mutex::default() });
+        let test = Arc::new(Test { pids: Box::new(pids), snapshots: Mutex::default() });
         let weak = Arc::downgrade(&test);
-        // A short test has no request that is old enough, so it needs no thread.
+        // A test needs no thread while it has no node, or while none of its requests can be old enough.
         let watch = async move {
             Deadline::after(UNANSWERED).passed().await;
+            while weak.upgrade().is_some_and(|test| (test.pids)().is_empty()) {
+                Deadline::after(INTERVAL).passed().await;
+            }
             let mut watched = WATCHED.lock();
             watched.tests.push(weak);
             // If the thread cannot be started, no snapshots are taken.
@@ -80,27 +83,17 @@ impl Drop for Watch {
 /// Runs until no test is watched.
 #[expect(clippy::disallowed_methods, reason = "no event says that a connection is silent")]
 fn watch_all() {
-    let mut listed_at = None;
+    let mut active_at = Instant::now();
     while let Some(tests) = watched_tests() {
-        // Listing nodes and sockets is the expensive part, and only another thread of this process can add one.
-        let used = cpu_time::of_other_threads();
-        let has_run = used.zip(listed_at).is_none_or(|(now, then)| now > then + NOISE);
-        if has_run {
-            listed_at = used;
-            for test in &tests {
-                let pids = (test.read_pids)();
-                *test.pids.lock() = pids;
-            }
-        }
-        let mut reading = None;
+        let (connections, now) = read_connections();
         for test in tests {
-            let pids = test.pids.lock().clone();
-            if !pids.is_empty() {
-                let (connections, now) = reading.get_or_insert_with(|| read(has_run));
-                test.snapshots.lock().update(&pids, (connections, *now), read_connections);
-            }
+            test.snapshots.lock().update(&test.pids, (&connections, now), read_connections);
         }
-        std::thread::sleep(INTERVAL);
+        let mut requests = connections.iter().filter_map(|it| it.framed).filter(|seen| seen.at == now);
+        if requests.any(|seen| seen.request.status != Status::Answered || seen.age() < UNANSWERED) {
+            active_at = now;
+        }
+        std::thread::sleep(if now < active_at + QUIET { INTERVAL } else { UNANSWERED });
     }
 }
 
@@ -114,14 +107,7 @@ fn watched_tests() -> Option<Vec<Arc<Test>>> {
 
 /// Reads the open and recently closed connections of this process. Also returns the time of the reading.
 pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
-    read(true)
-}
-
-fn read(may_have_new: bool) -> (Vec<Tracked>, Instant) {
     let mut connections = CONNECTIONS.lock();
-    if may_have_new {
-        connections.list();
-    }
     let now = connections.update();
     (connections.all(), now)
 }
@@ -131,7 +117,7 @@ fn read(may_have_new: bool) -> (Vec<Tracked>, Instant) {
 fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
     let tests: Vec<_> = WATCHED.lock().tests.iter().filter_map(Weak::upgrade).collect();
     let fit = |test: &Arc<Test>| {
-        let known = test.pids.lock();
+        let known = (test.pids)();
         (known.iter().filter(|pid| pids.contains(pid)).count(), std::cmp::Reverse(known.len()))
     };
     tests.into_iter().max_by_key(fit).filter(|test| fit(test).0 > 0)
