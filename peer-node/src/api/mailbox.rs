@@ -200,6 +200,10 @@ impl Mailboxes {
         }
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.table.lock().closed.is_some()
+    }
+
     pub fn close(&self, why: &str) {
         let mut table = self.table.lock();
         table.closed = Some(why.to_owned());

@@ -22,7 +22,8 @@ pub fn root() -> &'static Arc<Mailboxes> {
 pub fn mailboxes() -> Arc<Mailboxes> {
     let new = Arc::new(Mailboxes::new(os::build_id()));
     let mut all = MAILBOXES.lock();
-    all.retain(|mailboxes| mailboxes.strong_count() > 0);
+    // The scope of a plain test lives until the process exits, so remove the closed tables, too.
+    all.retain(|mailboxes| mailboxes.upgrade().is_some_and(|mailboxes| !mailboxes.is_closed()));
     all.push(Arc::downgrade(&new));
     new
 }
@@ -102,5 +103,19 @@ impl<T: Serialize> Address<T> {
     /// See [`Mailbox`](crate::Mailbox) for an example.
     pub fn send(&self, message: impl Borrow<T>) {
         send_encoded(Message::new(self.target(), self.encoding(os::build_id()), message.borrow()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_mailboxes_of_ended_scopes_do_not_pile_up() {
+        let [open, closed] = [mailboxes(), mailboxes()];
+        closed.close("the test ended");
+        let _next = mailboxes();
+        let is_listed = |table| MAILBOXES.lock().iter().any(|listed| listed.as_ptr() == Arc::as_ptr(table));
+        assert!(is_listed(&open) && !is_listed(&closed));
     }
 }

@@ -21,7 +21,8 @@ use table::Wait;
 use table::{Answers, Meeting, Table, Timer, Waiting};
 use timeout_report::TimeoutReport;
 
-static ALL: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
+/// The barriers that are not closed. The scope of a plain test lives until the process exits, so closing removes them.
+static OPEN: Mutex<Vec<Weak<Barriers>>> = Mutex::new(Vec::new());
 
 pub struct Barriers {
     /// The id of the scope that owns these barriers.
@@ -54,7 +55,7 @@ impl Barriers {
     pub(super) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
         let participants = Mutex::new(Participants::NodesAndOrigin);
         let barriers = Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants });
-        let mut all = ALL.lock();
+        let mut all = OPEN.lock();
         all.retain(|barriers| barriers.strong_count() > 0);
         all.push(Arc::downgrade(&barriers));
         barriers
@@ -191,6 +192,7 @@ impl Barriers {
         table.closed.get_or_insert_with(|| why.to_owned());
         let meetings = table.take_all();
         drop(table);
+        OPEN.lock().retain(|other| !std::ptr::eq(other.as_ptr(), self));
         break_all(meetings, &Broken::new(Break::Ended, why));
     }
 
@@ -228,7 +230,7 @@ impl Barriers {
     /// Describes each barrier, in any scope, at which a thread of this scope is waiting: its name, the time waited, and
     /// the missing nodes.
     pub fn waits_of_own_threads(&self) -> Vec<String> {
-        let all: Vec<_> = ALL.lock().iter().filter_map(Weak::upgrade).collect();
+        let all: Vec<_> = OPEN.lock().iter().filter_map(Weak::upgrade).collect();
         all.iter().flat_map(|other| other.waits_by(self.scope)).collect()
     }
 
@@ -256,5 +258,19 @@ fn break_all(meetings: impl IntoIterator<Item = Meeting>, why: &Broken) {
 fn answer(answers: Answers) {
     for (answer, verdict) in answers {
         answer(verdict);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_tests_do_not_visit_the_barriers_of_an_ended_scope() {
+        let barriers = Barriers::new(0, true, Arc::default());
+        let is_listed = || OPEN.lock().iter().any(|listed| listed.as_ptr() == Arc::as_ptr(&barriers));
+        assert!(is_listed());
+        barriers.close("the test ended");
+        assert!(!is_listed());
     }
 }
