@@ -38,7 +38,12 @@ impl Elf {
     }
 
     fn section(&self, name: &str) -> Option<&impl SectionHeader<Endian = NativeEndian>> {
-        let sections = FileHeader64::<NativeEndian>::parse(&self.0).ok()?.sections(NativeEndian, &self.0).ok()?;
-        Some(sections.section_by_name(NativeEndian, name.as_bytes())?.1)
+        let header = FileHeader64::<NativeEndian>::parse(&self.0).ok()?;
+        let sections = header.section_headers(NativeEndian, &self.0).ok()?;
+        // Read all names at once. `section_by_name` would read the file again for each name.
+        let names =
+            sections.get(header.shstrndx(NativeEndian, &self.0).ok()? as usize)?.data(NativeEndian, &self.0).ok()?;
+        let rest = |at: u32| names.get(at as usize..)?.strip_prefix(name.as_bytes());
+        sections.iter().find(|section| matches!(rest(section.sh_name(NativeEndian)), Some([0, ..])))
     }
 }

@@ -110,8 +110,12 @@ impl Drop for PlainTest {
         let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
         let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
         // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
-        // destroyed.
-        threads::run_apart("peer-test-end", move || ended::add(end(scope, &link, reports, problem)));
+        // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
+        let watch = self.watch.take();
+        threads::run_apart("peer-test-end", move || {
+            ended::add(end(scope, &link, reports, problem));
+            drop(watch);
+        });
     }
 }
 

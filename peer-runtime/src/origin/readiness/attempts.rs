@@ -5,6 +5,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, fs, io};
@@ -31,6 +32,9 @@ use crate::protocol::wire::http::{NoStatus, Status};
 const SHORT_PAUSE: Duration = Duration::from_millis(10);
 /// Pause between two readiness checks, if each check starts a process or may add a line to the peer's log.
 const LONG_PAUSE: Duration = Duration::from_millis(50);
+/// One in this many failed connections is followed by a search for a listener at another address. Most programs are
+/// ready before the first search.
+const SEARCH_EVERY: u32 = 5;
 /// The status with which Go and nginx answer a plain request on a TLS port.
 const BAD_REQUEST: u16 = 400;
 
@@ -43,6 +47,7 @@ pub(super) struct Attempts {
     earlier: Option<Earlier>,
     /// The hint about a listener at another address, once one was found.
     elsewhere: OnceLock<String>,
+    failed_connections: AtomicU32,
 }
 
 impl Attempts {
@@ -57,6 +62,7 @@ impl Attempts {
             directory,
             earlier: None,
             elsewhere: OnceLock::new(),
+            failed_connections: AtomicU32::new(0),
         })
     }
 
@@ -231,8 +237,9 @@ impl Attempts {
     /// loopback address, which the rest of the network cannot reach.
     async fn find_listener(&self, at: SocketAddr, for_ipv6: &str) {
         let (from, port) = (self.options.endpoint(), at.port());
+        let is_due = self.failed_connections.fetch_add(1, Ordering::Relaxed) % SEARCH_EVERY == SEARCH_EVERY - 1;
         let (other, advice) = match from {
-            _ if self.elsewhere.get().is_some() => return,
+            _ if !is_due || self.elsewhere.get().is_some() => return,
             Some(_) => (
                 (Ipv4Addr::LOCALHOST, port).into(),
                 format!("the program listens on its own 127.0.0.1:{port} only: make it listen on 0.0.0.0:{port}"),
