@@ -1,4 +1,7 @@
 //! The CPU time of 200 short tests that each start redis, on `peer` and on `Command`. It includes the servers.
+//! Also the CPU time of the last 500 of 2,000 plain tests in one process, and that of the first 500.
+
+mod ticks;
 
 use std::process::{Command, Stdio};
 
@@ -14,31 +17,47 @@ fn built(suite: &str) -> String {
     path.to_owned()
 }
 
-/// The CPU time of the finished descendants of this process, in ticks of the kernel.
-fn ticks_of_children() -> f64 {
-    let stat = std::fs::read_to_string("/proc/self/stat").unwrap();
-    // `cutime` and `cstime`, counted from the field after the name.
-    stat.rsplit_once(')').unwrap().1.split_whitespace().skip(13).take(2).map(|it| it.parse::<f64>().unwrap()).sum()
-}
-
 /// Runs the executable once for each list of arguments.
 fn ticks(executable: &str, runs: &[Vec<&str>]) -> f64 {
-    let before = ticks_of_children();
+    let before = ticks::read()[1];
     for arguments in runs {
         assert!(Command::new(executable).args(arguments).stdout(Stdio::null()).status().unwrap().success());
     }
-    ticks_of_children() - before
+    ticks::read()[1] - before
+}
+
+/// Prints a ratio of CPU times.
+fn print(what: &str, (measured, baseline): (f64, f64), aim: f64) {
+    println!("{what}: {:.2} times the CPU time ({measured} and {baseline} ticks); the aim is {aim}", measured / baseline);
 }
 
 fn main() {
+    with_redis();
+    last_against_first();
+}
+
+fn last_against_first() {
+    let (many, mut last, mut first) = (built("many"), 0.0, 0.0);
+    // The rounds are summed, because 500 tests take only a few dozen ticks.
+    for _ in 0..ROUNDS {
+        let run = Command::new(&many).args(["--test-threads=1", "--nocapture"]).output().unwrap();
+        let said = String::from_utf8_lossy(&run.stderr);
+        assert!(run.status.success(), "{said}");
+        let at: Vec<f64> = said.lines().filter_map(|line| line.strip_prefix("ticks: ")?.parse().ok()).collect();
+        first += at[1] - at[0];
+        last += at[3] - at[2];
+    }
+    print("the last 500 of 2,000 plain tests against the first 500", (last, first), 1.0);
+}
+
+fn with_redis() {
     let (on_command, on_peer) = (built("on_command"), built("on_peer"));
     let list = String::from_utf8(Command::new(&on_peer).arg("--list").output().unwrap().stdout).unwrap();
     let each: Vec<_> = list.lines().filter_map(|line| Some(vec!["--exact", line.strip_suffix(": test")?])).collect();
     // One test at a time: the home-made harness can give one port to two tests.
-    for (how, runs) in [("in one process", vec![vec!["--test-threads=1"]]), ("a process for each test", each)] {
+    for (how, runs, aim) in [("in one process", vec![vec!["--test-threads=1"]], 1.3), ("a process for each test", each, 1.75)] {
         let mut pairs: Vec<_> = (0..ROUNDS).map(|_| (ticks(&on_peer, &runs), ticks(&on_command, &runs))).collect();
         pairs.sort_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)));
-        let (peer, command) = pairs[ROUNDS / 2];
-        println!("{how}: {:.2} times the CPU time ({peer} and {command} ticks)", peer / command);
+        print(how, pairs[ROUNDS / 2], aim);
     }
 }
