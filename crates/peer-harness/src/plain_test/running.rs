@@ -113,8 +113,8 @@ impl Drop for PlainTest {
         // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
         let watch = self.watch.take();
         threads::run_apart("peer-test-end", move || {
+            let _watch = watch;
             ended::add(end(scope, &link, reports, problem));
-            drop(watch);
         });
     }
 }
