@@ -19,11 +19,9 @@ const LAYERS: &[&[&str]] = &[
     &["protocol"],
     &["resources"],
     &["process"],
-    &["net", "disk", "history"],
+    &["faults"],
     &["node", "origin"],
     &["scope"],
-    &["nemesis", "exploration"],
-    &["harness"],
     &["hook", "private", "fuzz"],
 ];
 

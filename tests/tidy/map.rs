@@ -11,7 +11,7 @@ pub(crate) fn missing() -> Violations {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR"));
     let map = std::fs::read_to_string(repository.join(MAP)).expect("the map can be read");
     // The folders that its paths are relative to.
-    let roots = [libraries(), vec![String::new(), "peer-runtime/src/harness/".to_owned()]].concat();
+    let roots = [libraries(), vec![String::new()]].concat();
     for (number, path) in paths(&map) {
         if !roots.iter().any(|root| repository.join(root).join(path).exists()) {
             violations.add(MAP, number, format!("`{path}` is no file or folder"), "name what it has become");

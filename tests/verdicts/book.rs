@@ -46,11 +46,13 @@ fn collect_methods(folder: &Path, methods: &mut BTreeSet<String>) {
             collect_methods(&path, methods);
             continue;
         }
-        let mut is_in_block = false;
+        let (mut is_in_block, mut is_hidden) = (false, false);
         for line in std::fs::read_to_string(&path).unwrap().lines() {
+            let is_hidden = std::mem::replace(&mut is_hidden, line == "    #[doc(hidden)]");
             if line.starts_with("impl") || line == "}" {
                 is_in_block = line == "impl Peer {" || !line.contains(" for ") && line.ends_with("::Peer {");
             } else if is_in_block
+                && !is_hidden
                 && line.starts_with("    pub ")
                 && let Some((_, signature)) = line.split_once("fn ")
             {

@@ -4,7 +4,7 @@
 //! [`decide`] takes a list of recorded operations, and returns a [`Verdict`] with the rows of a counterexample.
 //! [`file`](mod@file) converts operations to and from the bytes of a saved history. This crate does no I/O, and reads
 //! the clock only to enforce the time limit of a check. Recording the operations of a running test is the job of
-//! `peer-runtime`. Use this crate only through `peer::history`: its own interface changes without notice.
+//! `peer-faults`. Use this crate only through `peer::history`: its own interface changes without notice.
 
 mod checker;
 mod custom;

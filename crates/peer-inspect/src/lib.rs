@@ -5,7 +5,7 @@
 //! and yields their frames and a [`hang::Hang`] with deadlocks and wait chains. [`Watch`] samples nodes while a request
 //! is unanswered. [`CrashWatch`] reports the source location of a crash. [`OwnThread`] and [`OwnStack`] locate user
 //! code in this process, and [`Elf`] looks up the sections of an executable. Stack listings and source locations are
-//! returned as text; ranking the findings and writing the report is the job of `peer-runtime`. Use this crate only
+//! returned as text; ranking the findings and writing the report is the job of `peer-report`. Use this crate only
 //! through `peer`: its own interface changes without notice.
 //!
 //! The module `traced` works in steps. First, `sample` stops the nodes for about a millisecond and copies their stacks.
