@@ -14,6 +14,7 @@ mod hook;
 mod path;
 mod peer_group;
 mod peer_test;
+mod prints;
 mod remote;
 mod start_option;
 

@@ -12,7 +12,7 @@ use crate::arguments::{Argument, Arguments};
 use crate::attributes::Attributes;
 use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
-use crate::{argument_values, path};
+use crate::{argument_values, path, prints};
 
 const KNOWN: [&str; 22] = [
     "nodes = 4",
@@ -196,6 +196,7 @@ fn test(
     let Function { visibility, signature, body: block, .. } = function;
     let (ident, name, place) = (&signature.ident, function.name(), path::place_of(signature.ident.span()));
     let is_synchronous = signature.asyncness.is_none();
+    let block = prints::recorded(block);
     let parameters = function.parameter_names();
     let entry = path::entry(
         "TESTS",

@@ -45,4 +45,4 @@ pub(crate) use route::send_to_peer;
 pub use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
 pub use stale::stale_handles;
 pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
-pub use test_output::{TestWriter, test_writer};
+pub use test_output::{Printed, TestWriter, test_writer};

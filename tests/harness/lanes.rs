@@ -63,7 +63,7 @@ fn the_lane_of_the_test_has_its_output_and_its_attempts() {
         let (ran, _, events) = fail(target, arguments);
         let printed = ["put k =   7", "get k = 7", "ERROR from a helper"];
         assert_eq!(texts(&events, |event| event["node"] == "" && event["kind"] == "output"), printed);
-        for line in printed.into_iter().chain(["only for libtest"]) {
+        for line in printed {
             assert_eq!(ran.text().matches(&format!("{line}\n")).count(), 1, "{}", ran.text());
         }
         let attempts = texts(&events, |event| event["kind"] == "eventually" && event["took"].is_f64());
