@@ -52,7 +52,7 @@ struct Entry {
 }
 
 impl Incidents {
-    pub(crate) fn new(policy: Policy) -> Self {
+    pub fn new(policy: Policy) -> Self {
         let (entries, end, early_receipts) = Default::default();
         let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts };
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
@@ -173,7 +173,7 @@ impl Incidents {
 
     /// Returns the incidents that are not silent and that no earlier call has returned, except those for which `waits`
     /// is true. It omits the exits that have taken the scope down, which are reported at once.
-    pub(crate) fn settle(&self, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
+    pub fn settle(&self, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
         let (mut list, mut all) = (self.list.lock(), Vec::new());
         for at in 0..list.entries.len() {
             let judged = list.open(&list.entries[at]);
@@ -186,7 +186,7 @@ impl Incidents {
     }
 
     /// Returns what [`settle`](Self::settle) would return now.
-    pub(crate) fn unsettled(&self) -> Vec<Judged> {
+    pub fn unsettled(&self) -> Vec<Judged> {
         let list = self.list.lock();
         list.entries.iter().filter_map(|entry| list.open(entry)).collect()
     }

@@ -17,7 +17,7 @@ pub fn frames(input: &[u8]) -> bool {
 }
 
 /// Reads `bytes` three ways: in pieces sized by `cuts`, all at once, and byte by byte. All results must agree.
-pub fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
+pub(super) fn checked(framed: bool, limit: usize, bytes: &[u8], cuts: Cuts) -> Read {
     let stream = || if framed { Stream::frames(limit) } else { Stream::text(limit) };
     let found = read(stream(), limit, bytes, cuts);
     assert_eq!(found, expected(framed, limit, bytes));

@@ -25,7 +25,7 @@ pub(super) struct Value {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub enum Kind {
+pub(super) enum Kind {
     NoData,
     One(Option<Option<i128>>),
     Two(f32, char),

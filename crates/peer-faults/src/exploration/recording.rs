@@ -31,7 +31,7 @@ pub(super) struct Session<'a> {
 
 impl<'a> Session<'a> {
     pub(super) async fn begin(test: &'a Scope, node: &'a Peer) -> Result<Self, Error> {
-        let device = crate::disk::device(&node, OPERATION)?;
+        let device = crate::disk::device(node, OPERATION)?;
         let log = scope::priv_dir()?.join(random_name("acks"));
         let file = File::create_new(&log).map_err(io_error("create the log of acknowledgements"))?;
         let session = Self { node, device, strays: Strays::list(test, &log), log, test };

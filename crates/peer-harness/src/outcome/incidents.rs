@@ -143,12 +143,12 @@ mod tests {
 
     #[test]
     fn a_skipped_test_answers_for_its_peers_but_not_for_its_checks() {
-        let kinds = |ended| match consequences(true, ended, 1).problem {
-            Some(Problem::Warned { kinds, .. }) => kinds,
-            _ => Vec::new(),
+        let hint = |ended| match consequences(true, ended, 1).problem {
+            Some(Problem::Warned { hint, .. }) => Some(hint),
+            _ => None,
         };
-        assert_eq!(kinds(Ended::Passed), [Warning::Stop, Warning::Fault]);
-        assert_eq!(kinds(Ended::Skipped), [Warning::Stop]);
-        assert_eq!(kinds(Ended::Failed), []);
+        assert_eq!(hint(Ended::Passed), Some(Warning::hint(&[Warning::Stop, Warning::Fault])));
+        assert_eq!(hint(Ended::Skipped), Some(Warning::hint(&[Warning::Stop])));
+        assert_eq!(hint(Ended::Failed), None);
     }
 }

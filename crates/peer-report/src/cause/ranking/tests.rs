@@ -5,6 +5,7 @@ use peer_base::diag::trace::{Trace, UserFrame};
 use super::super::evidence::{Call, Symptom};
 use super::super::first_cause::Class;
 use super::*;
+use crate::facts::place::Place;
 
 fn line(line: u32) -> Location {
     Location { file: "kv.rs".into(), line, column: None }
@@ -108,7 +109,10 @@ fn a_test_that_polls_waits_for_no_request() {
 
 #[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
-    let paths = rank(&Evidence { place: Some("at t.rs:3".into()), ..time_out(long_poll()) }).cause.unwrap().paths;
+    let paths = rank(&Evidence { place: Some(Place::of_reply("at t.rs:3".into())), ..time_out(long_poll()) })
+        .cause
+        .unwrap()
+        .paths;
     let paths: Vec<_> = paths.into_iter().map(|path| path.finding).collect();
     assert!(matches!(paths[..], [Finding::Request(_), Finding::Test(_)]), "{paths:?}");
 }
@@ -163,8 +167,9 @@ fn a_panic_that_follows_from_another_or_that_the_test_expected_is_no_cause() {
 
 #[test]
 fn a_cast_is_a_path_only_at_a_barrier() {
-    let (node, function, place, chain) = (NodeId::named("a"), "serve".to_owned(), String::new(), Chain::default());
-    let cast = Call { node, function, place, location: Some(line(5)), chain, is_awaited: false, is_named: false };
+    let (node, function, place, chain) =
+        (NodeId::named("a"), "serve".to_owned(), Place::of_reply("at kv.rs:5".into()), Chain::default());
+    let cast = Call { node, function, place, chain, is_awaited: false, is_named: false };
     let mut evidence = Evidence { calls: vec![cast], ..time_out(Hang::default()) };
     assert_eq!(head(&evidence), None);
     evidence.symptom.is_barrier = true;
