@@ -14,7 +14,7 @@ use peer_harness::rerun;
 use peer_harness::run::nemesis::{Attempting, OnStart};
 use peer_report::facts::replay::Replay;
 use peer_report::problem::Problem;
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 use peer_runtime::scope::Scope;
 use peer_runtime::scope::progress::Printer;
 
@@ -62,7 +62,7 @@ pub(crate) fn attempt(Attempting { test, sink, is_pointless, on_start, run }: At
         on_start(scope);
     });
     let Some(symptom) = Symptom::of(test, &outcome, &trial) else { return outcome };
-    add_trial(&mut outcome, &trial, symptom.verdict != Verdict::Interrupted);
+    add_trial(&mut outcome, &trial, symptom.verdict != TestVerdict::Interrupted);
     let Some(Played { schedule, .. }) = trial.played.get() else { return outcome };
     let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
     let command = trial.seed.get().map(|seed| format!("PEER_SEED={seed} ")).unwrap_or_default() + &command;
@@ -110,7 +110,7 @@ fn summary(Shrunk { schedule, is_complete, failed, runs }: &Shrunk) -> String {
 /// The properties that two failures must share in order to count as the same failure.
 #[derive(PartialEq)]
 struct Symptom {
-    verdict: Verdict,
+    verdict: TestVerdict,
     location: Option<Location>,
     /// Whether the failure is a timeout. A crashed node and a cluster that does not recover both fail the test at the
     /// same `location`, the call of `Nemesis::run`. This field distinguishes the two failures.
@@ -123,7 +123,7 @@ impl Symptom {
     fn of(test: &Test, outcome: &AttemptOutcome, trial: &Trial) -> Option<Self> {
         let problem = outcome.attempt.problem.as_ref();
         Some(Self {
-            verdict: Some(Verdict::of_attempt(test.should_panic, problem)).filter(Verdict::fails)?,
+            verdict: Some(TestVerdict::of_attempt(test.should_panic, problem)).filter(TestVerdict::fails)?,
             location: problem.and_then(Problem::location).cloned(),
             is_timeout: matches!(problem, Some(Problem::Returned(error)) if error.own.as_ref().is_some_and(|own| own.is_timeout)),
             checks: trial.histories.lock().iter().filter_map(|it| Some(discriminant(&it.checked()?.verdict))).collect(),
@@ -166,7 +166,7 @@ impl Subject for Rerun<'_> {
             self.progress(&format!("cannot remove `{}`: {error}", directory.display()));
         }
         let (fails, result) = match Symptom::of(self.test, &outcome, &trial) {
-            Some(Symptom { verdict: Verdict::Interrupted, .. }) => return None,
+            Some(Symptom { verdict: TestVerdict::Interrupted, .. }) => return None,
             Some(symptom) if symptom == self.symptom => (true, "failed"),
             Some(_) => (false, "failed in another way"),
             None => (false, "passed"),

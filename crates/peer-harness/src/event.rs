@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use peer_report::report::{Blocked, Report};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 use peer_runtime::resources::slots::Wait;
 use peer_runtime::scope::{Scope, Show};
 
@@ -77,10 +77,10 @@ pub(crate) struct Summary {
 
 impl Summary {
     /// Counts one more result.
-    pub(crate) fn count(&mut self, kind: UnitKind, verdict: &Verdict) {
+    pub(crate) fn count(&mut self, kind: UnitKind, verdict: &TestVerdict) {
         match verdict {
-            Verdict::Passed => self.passed += 1,
-            Verdict::Flaky { .. } => {
+            TestVerdict::Passed => self.passed += 1,
+            TestVerdict::Flaky { .. } => {
                 self.passed += 1;
                 self.flaky += 1;
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use peer_base::util::name;
 use peer_report::report::Report;
-use peer_report::verdict::{ShouldPanic, Verdict};
+use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::process::launch;
 use peer_runtime::resources::slots;
 
@@ -104,7 +104,7 @@ fn run_and_report(
 
 /// The parts of a result that libtest needs.
 struct Deciding {
-    verdict: Verdict,
+    verdict: TestVerdict,
     is_test: bool,
     panic: Option<String>,
 }

@@ -10,7 +10,7 @@ use peer_base::diag::stacks::NodeStacks;
 use serde::Serialize;
 
 use super::problem::Problem;
-use super::verdict::{ShouldPanic, Verdict};
+use super::verdict::{ShouldPanic, TestVerdict};
 use crate::cause::evidence::Evidence;
 use crate::cause::first_cause::Class;
 use crate::cause::ranking::{self, Diagnosis};
@@ -34,7 +34,7 @@ pub struct Report {
     /// The path within the crate: `quick::a_leader_is_elected`, `quick::end_per_group`.
     pub name: String,
     pub unit: Unit,
-    pub verdict: Verdict,
+    pub verdict: TestVerdict,
     /// All attempts. Empty if the test did not run. An attempt before the last one has only its cause and the end of its
     /// output.
     pub attempts: Vec<Attempt>,
@@ -215,8 +215,8 @@ impl Attempt {
     }
 
     /// The verdict on this attempt, which has not passed.
-    pub fn verdict(&self) -> Verdict {
-        self.problem.as_ref().map_or(Verdict::Failed, Verdict::of)
+    pub fn verdict(&self) -> TestVerdict {
+        self.problem.as_ref().map_or(TestVerdict::Failed, TestVerdict::of)
     }
 
     /// Removes each block of a node's output that the failure message repeats, such as the backtrace of a remote panic.

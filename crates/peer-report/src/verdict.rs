@@ -8,7 +8,7 @@ use super::problem::Problem;
 
 /// The verdict on a test or a hook.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub enum Verdict {
+pub enum TestVerdict {
     Passed,
     /// The test passed on this attempt, after earlier attempts had failed.
     Flaky {
@@ -39,7 +39,7 @@ pub enum SkippedBy {
     Init(String),
 }
 
-impl Verdict {
+impl TestVerdict {
     /// The verdict on an attempt that ended with this problem.
     pub fn of(problem: &Problem) -> Self {
         match problem {

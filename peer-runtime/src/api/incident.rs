@@ -11,7 +11,7 @@ use peer_report::facts::leak::Leak;
 
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{self, Concern, Context, Facts, Printed, Verdict};
+use crate::api::verdict::{self, Concern, Context, Facts, Judgement, Printed};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::Caveat;
 use crate::diag::foreign::crashes::{Kind, Report};
@@ -73,7 +73,7 @@ impl PrintedCrash {
 impl Incident {
     /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none. `is_late` says whether the end
     /// of the scope may have caused the incident.
-    pub(super) fn verdict(&self, is_late: bool, context: Context, policy: Policy) -> Verdict {
+    pub(super) fn verdict(&self, is_late: bool, context: Context, policy: Policy) -> Judgement {
         let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
             Self::Exit(exit) => return exit.with_facts(Instant::now(), is_late, |end| judge(Facts::End(end))),
@@ -84,7 +84,7 @@ impl Incident {
                 caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
             }
         };
-        facts.map_or(Verdict::Asked, judge)
+        facts.map_or(Judgement::Asked, judge)
     }
 
     /// Whether this is a printed report whose message contains `text`.
@@ -107,7 +107,7 @@ impl Incident {
 #[derive(Clone, Debug)]
 pub struct Judged {
     pub incident: Incident,
-    pub verdict: Verdict,
+    pub verdict: Judgement,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
     /// The strict test during which it happened, if the peer belongs to a group of that test.
@@ -116,14 +116,14 @@ pub struct Judged {
 
 impl Judged {
     pub fn fails(&self) -> bool {
-        matches!(self.verdict, Verdict::Fails(_))
+        matches!(self.verdict, Judgement::Fails(_))
     }
 
     pub(super) fn concern(&self) -> Option<Concern> {
         match self.verdict {
-            Verdict::Warns(concern) => Some(concern),
-            Verdict::Fails(concern) => concern,
-            Verdict::Asked => None,
+            Judgement::Warns(concern) => Some(concern),
+            Judgement::Fails(concern) => concern,
+            Judgement::Asked => None,
         }
     }
 

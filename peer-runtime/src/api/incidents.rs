@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use self::scope_end::ScopeEnd;
 use crate::api::incident::{Incident, Judged, PrintedCrash};
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{self, Bond, Concern, Context, Facts, Verdict};
+use crate::api::verdict::{self, Bond, Concern, Context, Facts, Judgement};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::{Caveat, Doubt};
 
@@ -236,7 +236,7 @@ impl List {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
             None => entry.incident.verdict(self.end.explains(&entry.incident, entry.added), context, policy),
         };
-        (verdict != Verdict::Asked).then(|| Judged {
+        (verdict != Judgement::Asked).then(|| Judged {
             incident: entry.incident.clone(),
             verdict,
             is_in_check: entry.in_check.is_some(),

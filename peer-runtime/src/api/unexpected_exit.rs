@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use crate::api::ending::{Cause, Ending};
 use crate::api::observation::{Observation, Observations};
-use crate::api::verdict::{self, Bond, Context, End, Facts, Traits, Verdict};
+use crate::api::verdict::{self, Bond, Context, End, Facts, Judgement, Traits};
 use crate::api::warning::Policy;
 use crate::diag::explanation::{Explanation, explained};
 
@@ -30,7 +30,7 @@ impl UnexpectedExit {
     }
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
-    pub(crate) fn plain_verdict(&self, time: Instant) -> Verdict {
+    pub(crate) fn plain_verdict(&self, time: Instant) -> Judgement {
         let peer = Traits { bond: Bond::Linked, crashes: None, ..self.peer };
         self.with_facts(time, false, |end| {
             verdict::judge(Facts::End(End { peer, ..end }), Context::Test, Policy::default())
@@ -39,7 +39,7 @@ impl UnexpectedExit {
 
     /// Whether this is a crash of which the test knows nothing.
     pub fn is_unknown_crash(&self) -> bool {
-        self.plain_verdict(Instant::now()) == Verdict::Fails(None)
+        self.plain_verdict(Instant::now()) == Judgement::Fails(None)
     }
 
     /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
@@ -70,7 +70,7 @@ impl UnexpectedExit {
     /// not noticed.
     pub fn may_explain(&self, time: Instant) -> bool {
         let is_unknown = match self.is_crash() {
-            true => self.plain_verdict(time) == Verdict::Fails(None),
+            true => self.plain_verdict(time) == Judgement::Fails(None),
             false => {
                 self.observations.until(time).iter().all(|it| matches!(it, Observation::Output | Observation::Attempt))
             }

@@ -85,7 +85,7 @@ pub enum Context {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Judgement {
     /// The test has requested, read or allowed the incident.
     Asked,
     Warns(Concern),
@@ -123,53 +123,57 @@ impl Concern {
     }
 }
 
-pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Verdict {
+pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judgement {
     let verdict = match facts {
         Facts::End(end) => of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes)),
         Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
-        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Verdict::Asked,
-        Facts::Child { .. } => Verdict::Warns(Concern::Other(Warning::Child)),
-        Facts::Other(concern) => Verdict::Warns(concern),
+        Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Judgement::Asked,
+        Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
+        Facts::Other(concern) => Judgement::Warns(concern),
     };
-    let Verdict::Warns(concern) = verdict else { return verdict };
+    let Judgement::Warns(concern) = verdict else { return verdict };
     match concern.kind() {
-        Warning::Leak if policy.forbids_leaks => Verdict::Fails(Some(concern)),
-        kind if policy.allows(kind) => Verdict::Asked,
-        _ if policy.is_strict => Verdict::Fails(Some(concern)),
+        Warning::Leak if policy.forbids_leaks => Judgement::Fails(Some(concern)),
+        kind if policy.allows(kind) => Judgement::Asked,
+        _ if policy.is_strict => Judgement::Fails(Some(concern)),
         _ => verdict,
     }
 }
 
-const FAILS: Verdict = Verdict::Fails(None);
+const FAILS: Judgement = Judgement::Fails(None);
 
 /// The first matching rule wins.
-fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Verdict {
+fn of_end(end: End<'_>, context: Context, crashes: Crashes) -> Judgement {
     let (cause, unread) = (end.ending.cause(), end.if_unread());
     match (end.reading(), unread) {
         _ if context == Context::Nemesis && cause == Cause::Crash => FAILS,
         _ if end.takes_scope_down() => FAILS,
         // A check may read an exit status and judge it itself, as for a repair tool. Nothing excuses death by a signal.
-        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => Verdict::Asked,
+        (Some(_), FAILS) if context == Context::Recovery && end.ending.exit.is_own_status() => Judgement::Asked,
         (_, FAILS) if context == Context::Recovery => FAILS,
-        (Some(Reading::Expected), _) => Verdict::Asked,
-        _ if crashes == Crashes::Ignore => Verdict::Asked,
-        (Some(Reading::AfterOwnAttempt), _) => Verdict::Warns(Concern::NotAsRequested),
-        (_, FAILS) if cause == Cause::Crash && end.has(Observation::Error) => Verdict::Warns(Concern::SeenOnlyAsError),
-        (_, FAILS) if crashes == Crashes::Report => Verdict::Warns(Concern::Tolerated),
-        (_, FAILS) if end.peer.bond == Bond::Loose && end.peer.crashes.is_none() => Verdict::Warns(Concern::Tolerated),
+        (Some(Reading::Expected), _) => Judgement::Asked,
+        _ if crashes == Crashes::Ignore => Judgement::Asked,
+        (Some(Reading::AfterOwnAttempt), _) => Judgement::Warns(Concern::NotAsRequested),
+        (_, FAILS) if cause == Cause::Crash && end.has(Observation::Error) => {
+            Judgement::Warns(Concern::SeenOnlyAsError)
+        }
+        (_, FAILS) if crashes == Crashes::Report => Judgement::Warns(Concern::Tolerated),
+        (_, FAILS) if end.peer.bond == Bond::Loose && end.peer.crashes.is_none() => {
+            Judgement::Warns(Concern::Tolerated)
+        }
         (None, unread) => unread,
     }
 }
 
-fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Verdict {
+fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement {
     match printed.kind {
         // No test expects a memory error by expecting an exit.
-        Warning::Sanitizer => Verdict::Warns(Concern::Other(Warning::Sanitizer)),
+        Warning::Sanitizer => Judgement::Warns(Concern::Other(Warning::Sanitizer)),
         // The test itself has caused this panic, by ending without arriving at the barrier.
-        _ if printed.is_rust_panic && printed.follows_broken_barrier => Verdict::Asked,
+        _ if printed.is_rust_panic && printed.follows_broken_barrier => Judgement::Asked,
         _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
-        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Verdict::Asked,
-        kind => Verdict::Warns(Concern::Other(kind)),
+        _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Judgement::Asked,
+        kind => Judgement::Warns(Concern::Other(kind)),
     }
 }
 
@@ -183,23 +187,23 @@ enum Reading {
 
 impl End<'_> {
     /// The verdict if the test has not read the end, and has set no policy. The first matching rule wins.
-    fn if_unread(&self) -> Verdict {
+    fn if_unread(&self) -> Judgement {
         let (Ending { exit, is_announced, .. }, Traits { bond, is_tool, .. }) = (self.ending, self.peer);
         match self.ending.cause() {
-            Cause::Requested => Verdict::Asked,
-            Cause::Finished if is_tool || self.is_late => Verdict::Asked,
+            Cause::Requested => Judgement::Asked,
+            Cause::Finished if is_tool || self.is_late => Judgement::Asked,
             // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
             _ if bond == Bond::Starting => {
                 match *is_announced || matches!(exit, Reason::Killed(_)) || exit.shows_crash_signal() {
-                    true => Verdict::Warns(Concern::InFirstBoot),
-                    false => Verdict::Asked,
+                    true => Judgement::Warns(Concern::InFirstBoot),
+                    false => Judgement::Asked,
                 }
             }
-            Cause::Finished => Verdict::Warns(Concern::UnreadExit),
-            Cause::UnusualStop => Verdict::Warns(Concern::UnusualStop),
-            _ if self.may_follow_final_stop() => Verdict::Warns(Concern::InFinalStop),
-            _ if self.is_result() => Verdict::Warns(Concern::UnreadExit),
-            _ if bond == Bond::Unlinked => Verdict::Warns(Concern::Unlinked),
+            Cause::Finished => Judgement::Warns(Concern::UnreadExit),
+            Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
+            _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
+            _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
+            _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
             Cause::Crash | Cause::FailedStop => FAILS,
         }
     }

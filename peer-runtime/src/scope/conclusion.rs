@@ -9,7 +9,7 @@ use super::handle::Scope;
 use super::{root, survivors};
 use crate::api::incident::Judged;
 use crate::api::options::Crashes;
-use crate::api::verdict::{Context, Verdict};
+use crate::api::verdict::{Context, Judgement};
 use crate::api::warning::Policy;
 
 /// Why a scope ends.
@@ -64,7 +64,7 @@ impl Scope {
         // Another test may still read the end of a peer that outlives this scope, or allow its warning.
         let needed = self.needed_peers();
         let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
-        conclusion.incidents = self.incidents().settle(|it| it.verdict != Verdict::Fails(None) && is_of_needed(it));
+        conclusion.incidents = self.incidents().settle(|it| it.verdict != Judgement::Fails(None) && is_of_needed(it));
         self.incidents().hand_over(root().incidents().policy());
         conclusion
     }

@@ -13,7 +13,7 @@ use super::handle::Scope;
 use super::peers::Process;
 use super::program::is_ended_by_harness;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{Concern, Verdict};
+use crate::api::verdict::{Concern, Judgement};
 use crate::origin::{Incarnation, Snapshot};
 
 /// The scopes that have survivors, oldest first.
@@ -75,7 +75,7 @@ impl UnlinkedExit {
     /// Returns whether this exit can explain a test failure at `time`. For a peer that several tests share, the exit
     /// counts even if one test has already noticed it through a failed call. The other tests do not know about it.
     pub fn may_explain(&self, time: Instant) -> bool {
-        let is_seen_as_error = self.exit.plain_verdict(Instant::now()) == Verdict::Warns(Concern::SeenOnlyAsError);
+        let is_seen_as_error = self.exit.plain_verdict(Instant::now()) == Judgement::Warns(Concern::SeenOnlyAsError);
         self.exit.may_explain(time) || self.is_shared && is_seen_as_error
     }
 }

@@ -21,7 +21,7 @@ use peer_node::diag::failure::Result;
 use peer_node::diag::panic;
 use peer_runtime::api::incident::{Incident, Judged};
 use peer_runtime::api::observation::Observation;
-use peer_runtime::api::verdict::{Context, Verdict};
+use peer_runtime::api::verdict::{Context, Judgement};
 use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::origin::Adopter;
 use peer_runtime::scope::{Nested, Scope};
@@ -144,7 +144,7 @@ fn panicked(payload: Box<dyn Any + Send>) -> Finding {
 /// Returns the incidents that fail a check.
 fn failures(scope: &Scope, since: Instant) -> Vec<Judged> {
     let all = scope.incidents().judged(since, Context::Recovery, Policy::default());
-    all.into_iter().filter(|it| it.verdict == Verdict::Fails(None)).collect()
+    all.into_iter().filter(|it| it.verdict == Judgement::Fails(None)).collect()
 }
 
 /// Returns the first crash among `failures`. The test receives that crash as the error of the exploration.

@@ -4,7 +4,7 @@ use peer_base::diag::location::Location;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::problem::Problem;
 use peer_report::report::{Attempt, Declaration, Report, Unit};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 
 use super::attempt::{AttemptOutcome, Contents};
 use crate::declare::{Hook, Test};
@@ -29,7 +29,7 @@ pub(crate) struct Finished {
 
 impl Finished {
     /// Creates the result of a test or a hook that has a single round.
-    pub(crate) fn new(name: &str, subject: Subject, verdict: Verdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
+    pub(crate) fn new(name: &str, subject: Subject, verdict: TestVerdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
         let last = outcomes.pop();
         let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| rerun(name, subject, last.seed));
         let (last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::api::incident::{Incident, Judged};
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
-use peer_runtime::api::verdict::Verdict;
+use peer_runtime::api::verdict::Judgement;
 use peer_runtime::api::warning::Warning;
 use peer_runtime::diag::foreign::crashes::Kind;
 
@@ -37,7 +37,7 @@ impl Consequences {
             incidents.retain(is_missing_in_report);
             return Self { problem: None, warnings: lines(&incidents) };
         }
-        let mut crashes: Vec<_> = incidents.extract_if(.., |it| it.verdict == Verdict::Fails(None)).collect();
+        let mut crashes: Vec<_> = incidents.extract_if(.., |it| it.verdict == Judgement::Fails(None)).collect();
         incidents.retain(|it| match &it.incident {
             Incident::Printed(printed) if printed.is_fatal.load(Ordering::Acquire) => crashes.is_empty(),
             _ => ended == Ended::Passed && crashes.is_empty() || !it.kind().is_some_and(Warning::is_about_pass),

@@ -12,7 +12,7 @@ use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::report::{Attempt, Report};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 
 use super::plain;
 use crate::bundle::{Bundle, cores, github, index, sources};
@@ -64,7 +64,7 @@ pub(super) fn of_exit(why: &str) {
             ..outcome.attempt
         };
         outcome.keep_files(scope);
-        let mut finished = Finished::new(&running.name, Subject::Hook, Verdict::Failed, vec![outcome]);
+        let mut finished = Finished::new(&running.name, Subject::Hook, TestVerdict::Failed, vec![outcome]);
         let mut lines = record(&mut finished, false);
         let page = finished.report.attempts.pop().and_then(|last| last.bundle.page);
         lines.extend(page.map(|page| format!("`{}`: its bundle: {}", running.name, page.display())));

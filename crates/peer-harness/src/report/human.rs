@@ -7,7 +7,7 @@ use std::fmt::Write;
 use peer_report::render::nodes::seconds;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, round, word};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 
 use super::message::Message;
 use super::terminal::Terminal;
@@ -77,12 +77,12 @@ impl Human {
         if verdict.fails() {
             self.failures.push((name.clone(), palette.sanitize(&result.failure(palette)).into_owned()));
         }
-        if let Verdict::Flaky { attempt } = verdict {
+        if let TestVerdict::Flaky { attempt } = verdict {
             self.flaky.push(format!("    {name} (passed on attempt {attempt})\n{}", result.earlier_text(8)));
         }
     }
 
-    fn character(&mut self, verdict: &Verdict, done: usize, palette: Palette) -> String {
+    fn character(&mut self, verdict: &TestVerdict, done: usize, palette: Palette) -> String {
         let character = match verdict {
             verdict if verdict.is_ok() => '.',
             verdict if verdict.is_skip() => 'i',
@@ -151,7 +151,7 @@ mod tests {
     #[test]
     fn the_terse_format_breaks_lines_as_libtest_and_counts_tests() {
         let mut human = Human { tests: 91, ..Human::new(true, false) };
-        let verdicts = std::iter::repeat_n(Verdict::Passed, 87).chain([Verdict::Failed, Verdict::Passed]);
+        let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87).chain([TestVerdict::Failed, TestVerdict::Passed]);
         let text: String = verdicts.map(|verdict| human.character(&verdict, 3, Palette::Plain)).collect();
         assert_eq!(text, format!("{}F 3/91\n.", ".".repeat(87)));
     }

@@ -10,7 +10,7 @@ use std::{fs, process};
 use peer_base::util::name;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString};
 
 use super::message::Message;
@@ -89,7 +89,7 @@ impl JUnit {
             add("round", &format!("{} of {}", report.round, report.rounds));
         }
         // Omit the node properties for tests that pass, because viewers show a row for each property.
-        for (node, _) in result.last.nodes.all().filter(|_| report.verdict != Verdict::Passed) {
+        for (node, _) in result.last.nodes.all().filter(|_| report.verdict != TestVerdict::Passed) {
             add(&format!("node {}", node.node), &node.options);
         }
         for comment in &result.details.comments {
@@ -156,7 +156,7 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
     let verdict = &result.report.verdict;
     if verdict.is_skip() {
         let mut status = TestCaseStatus::skipped();
-        let by_failure = matches!(verdict, Verdict::Skipped(_));
+        let by_failure = matches!(verdict, TestVerdict::Skipped(_));
         let why = skip_reason(verdict).unwrap_or_else(|| "ignored".to_owned());
         status.set_type(if by_failure { "failure elsewhere" } else { "skipped" }).set_message(text(&why));
         return status;
@@ -180,15 +180,17 @@ fn status(result: &Rendered<'_>) -> TestCaseStatus {
 }
 
 /// Returns JUnit's kind and type for a failure. If the test did not cause the failure, the kind is `error`.
-fn failure(verdict: &Verdict) -> Option<(NonSuccessKind, &'static str)> {
+fn failure(verdict: &TestVerdict) -> Option<(NonSuccessKind, &'static str)> {
     Some(match verdict {
-        Verdict::Failed => (NonSuccessKind::Failure, "failed"),
-        Verdict::TimedOut(_) => (NonSuccessKind::Failure, "timed out"),
-        Verdict::Leaked => (NonSuccessKind::Failure, "leaked"),
-        Verdict::Crashed => (NonSuccessKind::Failure, "crashed"),
-        Verdict::Infrastructure => (NonSuccessKind::Error, "infrastructure"),
-        Verdict::Interrupted => (NonSuccessKind::Error, "interrupted"),
-        Verdict::Passed | Verdict::Flaky { .. } | Verdict::Ignored(_) | Verdict::Skipped(_) => return None,
+        TestVerdict::Failed => (NonSuccessKind::Failure, "failed"),
+        TestVerdict::TimedOut(_) => (NonSuccessKind::Failure, "timed out"),
+        TestVerdict::Leaked => (NonSuccessKind::Failure, "leaked"),
+        TestVerdict::Crashed => (NonSuccessKind::Failure, "crashed"),
+        TestVerdict::Infrastructure => (NonSuccessKind::Error, "infrastructure"),
+        TestVerdict::Interrupted => (NonSuccessKind::Error, "interrupted"),
+        TestVerdict::Passed | TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
+            return None;
+        }
     })
 }
 

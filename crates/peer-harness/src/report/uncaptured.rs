@@ -6,7 +6,7 @@ use std::io::{IsTerminal, Write};
 
 use peer_base::util::sanitize;
 use peer_report::render::result::{Rendered, skip_reason};
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 use peer_runtime::os::{self, processes};
 
 use super::plain;
@@ -20,10 +20,10 @@ const PROGRESS_LINES: usize = 10;
 /// Prints the reason if the test was skipped, or passed only on a retry.
 pub(super) fn announce(Rendered { report, earlier, .. }: &Rendered<'_>) {
     let what = match &report.verdict {
-        Verdict::Ignored(_) if report.test().is_some() => {
+        TestVerdict::Ignored(_) if report.test().is_some() => {
             format!("skipped: {}", skip_reason(&report.verdict).as_deref().unwrap_or("no reason given"))
         }
-        Verdict::Flaky { attempt } => {
+        TestVerdict::Flaky { attempt } => {
             let pages = earlier.iter().flat_map(|earlier| &earlier.attempt.bundle.page);
             let pages: String = pages.map(|page| format!("\n  failed attempt: {}", page.display())).collect();
             format!("is flaky: it passed on attempt {attempt}{pages}")

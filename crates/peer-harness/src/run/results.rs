@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
-use peer_report::verdict::{SkippedBy, Verdict};
+use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::scope::Scope;
 
 use crate::declare::Test;
@@ -56,11 +56,11 @@ impl<'a> Results<'a> {
 
     /// Reports a hook that did not pass. Returns the verdict for the tests that depend on the hook and therefore cannot
     /// run.
-    pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> Verdict {
+    pub(super) fn hook_failed(&self, path: &str, failed: AttemptOutcome) -> TestVerdict {
         let verdict = failed.attempt.verdict();
         let because = match &verdict {
-            Verdict::Ignored(_) => verdict.clone(),
-            _ => Verdict::Skipped(SkippedBy::Init(path.to_owned())),
+            TestVerdict::Ignored(_) => verdict.clone(),
+            _ => TestVerdict::Skipped(SkippedBy::Init(path.to_owned())),
         };
         self.finished(Finished::new(path, Subject::Hook, verdict, vec![failed]));
         because
@@ -81,7 +81,7 @@ impl<'a> Results<'a> {
     }
 
     /// Reports that a test was skipped.
-    pub(super) fn skip(&self, test: &'static Test, why: &Verdict) -> Verdict {
+    pub(super) fn skip(&self, test: &'static Test, why: &TestVerdict) -> TestVerdict {
         self.finished(Finished::new(&test.path(), Subject::Test(test), why.clone(), Vec::new()));
         why.clone()
     }

@@ -2,7 +2,7 @@
 
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 
 use crate::declare::Test;
 use crate::outcome::AttemptOutcome;
@@ -12,7 +12,7 @@ const LINES: usize = 100;
 
 /// The attempts of a test, and the verdict on them.
 pub(super) struct Tried {
-    pub(super) verdict: Verdict,
+    pub(super) verdict: TestVerdict,
     /// The attempts before the last one. Each keeps only the last lines of its output.
     pub(super) attempts: Vec<AttemptOutcome>,
     pub(super) last: AttemptOutcome,
@@ -44,8 +44,8 @@ pub(super) fn run(
             continue;
         }
         let failed_before = attempts.last().map(|outcome| outcome.attempt.verdict());
-        let verdict = match (Verdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()), failed_before) {
-            (Verdict::Passed, Some(_)) => Verdict::Flaky { attempt: number },
+        let verdict = match (TestVerdict::of_attempt(test.should_panic, last.attempt.problem.as_ref()), failed_before) {
+            (TestVerdict::Passed, Some(_)) => TestVerdict::Flaky { attempt: number },
             // If an earlier attempt failed, keep that failure even if the last attempt was skipped or its init hook
             // failed.
             (verdict, Some(failed)) if verdict.is_skip() => failed,
@@ -61,7 +61,7 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
     match problem {
         problem if test.should_panic.accepts(problem) => false,
         Some(problem @ Problem::Init { .. }) => problem.is_infrastructure(),
-        Some(problem) => Verdict::of(problem).fails(),
+        Some(problem) => TestVerdict::of(problem).fails(),
         None => true,
     }
 }
@@ -70,7 +70,7 @@ fn may_pass_on_retry(test: &Test, problem: Option<&Problem>) -> bool {
 mod tests {
     use super::*;
 
-    fn verdict(faults: [Option<Problem>; 2]) -> Verdict {
+    fn verdict(faults: [Option<Problem>; 2]) -> TestVerdict {
         let test = Test { retries: 1, ..Test::PASSES };
         let mut faults = faults.into_iter();
         let attempt = |_| Attempt { problem: faults.next().flatten(), ..Attempt::default() }.into();
@@ -82,11 +82,11 @@ mod tests {
         let failed = || Problem::error("no quorum");
         let init = |problem| Problem::Init { hook: "init_per_testcase".to_owned(), problem: Box::new(problem) };
         let skip = || Some(Problem::Skipped("not here".to_owned()));
-        assert_eq!(verdict([Some(failed()), None]), Verdict::Flaky { attempt: 2 });
-        assert_eq!(verdict([Some(failed()), skip()]), Verdict::Failed);
-        assert_eq!(verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]), Verdict::Infrastructure);
+        assert_eq!(verdict([Some(failed()), None]), TestVerdict::Flaky { attempt: 2 });
+        assert_eq!(verdict([Some(failed()), skip()]), TestVerdict::Failed);
+        assert_eq!(verdict([Some(init(Problem::NotRun("no thread".to_owned()))), skip()]), TestVerdict::Infrastructure);
         let not_run = Some(init(failed()));
-        assert_eq!(verdict([Some(failed()), not_run]), Verdict::Failed);
-        assert_eq!(verdict([skip(), None]), Verdict::Ignored("not here".to_owned()));
+        assert_eq!(verdict([Some(failed()), not_run]), TestVerdict::Failed);
+        assert_eq!(verdict([skip(), None]), TestVerdict::Ignored("not here".to_owned()));
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
-use peer_report::verdict::{SkippedBy, Verdict};
+use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::resources::slots::{self, Wait};
 use peer_runtime::scope::{self, Scope, Show};
 
@@ -91,9 +91,9 @@ struct Context {
 impl Context {
     /// If a linked peer of an enclosing group went down, returns the verdict with which the remaining tests are
     /// skipped.
-    fn crashed(&self) -> Option<Verdict> {
+    fn crashed(&self) -> Option<TestVerdict> {
         let crashed = self.owners.iter().find(|(_, crashed)| crashed.load(Ordering::Relaxed));
-        crashed.map(|(init, _)| Verdict::Skipped(SkippedBy::Init(init.clone())))
+        crashed.map(|(init, _)| TestVerdict::Skipped(SkippedBy::Init(init.clone())))
     }
 }
 
@@ -130,7 +130,7 @@ impl Scheduler<'_> {
     /// Runs all rounds of a group, or of the suite.
     fn group(&self, branch: &Branch, context: &Context) -> Tally {
         if !self.has_work(branch) {
-            return self.skip_all(branch, &Verdict::Passed);
+            return self.skip_all(branch, &TestVerdict::Passed);
         }
         let (group, mut context, mut total) = (branch.group, context.clone(), Tally::default());
         if let Some(limit) = group.timetrap {
@@ -269,7 +269,7 @@ impl Scheduler<'_> {
         thread::scope(|threads| {
             // If set, the remaining items are skipped with this verdict. It is set when an item of a sequence fails, or
             // when a peer that an init hook started has crashed.
-            let mut broken: Option<Verdict> = None;
+            let mut broken: Option<TestVerdict> = None;
             for item in self.order(branch, round) {
                 let permit = match item {
                     Item::Test(test) if broken.is_none() && !self.is_ignored(test) => {
@@ -300,7 +300,7 @@ impl Scheduler<'_> {
                             let mut tally = tally.lock();
                             tally.count(&verdict);
                             // A test that was skipped because its init hook failed counts as a failure.
-                            tally.failed += usize::from(matches!(verdict, Verdict::Skipped(_)));
+                            tally.failed += usize::from(matches!(verdict, TestVerdict::Skipped(_)));
                             verdict
                         };
                         let spawned = !is_inline && thread::Builder::new().spawn_scoped(threads, run.clone()).is_ok();
@@ -318,7 +318,7 @@ impl Scheduler<'_> {
                     }
                 };
                 let failed = failed.filter(|_| is_sequence && !self.cancel.is_interrupted());
-                broken = broken.or_else(|| failed.map(|name| Verdict::Skipped(SkippedBy::Sequence(name))));
+                broken = broken.or_else(|| failed.map(|name| TestVerdict::Skipped(SkippedBy::Sequence(name))));
             }
         });
         *tally.lock()
@@ -332,7 +332,7 @@ impl Scheduler<'_> {
         context: &Context,
         scope: Option<&mut GroupScope>,
         tally: &Mutex<Tally>,
-    ) -> Option<Verdict> {
+    ) -> Option<TestVerdict> {
         let Some((crash, owner)) = scope.and_then(GroupScope::crash).zip(branch.owner()) else {
             return context.crashed();
         };
@@ -341,7 +341,7 @@ impl Scheduler<'_> {
     }
 
     /// Reports that everything in a group was skipped.
-    fn skip_all(&self, branch: &Branch, why: &Verdict) -> Tally {
+    fn skip_all(&self, branch: &Branch, why: &TestVerdict) -> Tally {
         let mut tally = Tally::default();
         for test in branch.tests() {
             let verdict = if self.is_ignored(test) { ignored(test) } else { why.clone() };
@@ -363,13 +363,13 @@ impl Scheduler<'_> {
 
     /// Runs all rounds of a test. Returns the verdict of the first round that failed, or of the last round if none
     /// failed.
-    fn test(&self, test: &'static Test, context: &Context) -> Verdict {
+    fn test(&self, test: &'static Test, context: &Context) -> TestVerdict {
         let name = test.path();
         let _registered = running::register(&name);
         let mut around = context.surroundings.clone();
         around.limit = test.timetrap.map_or(around.limit, |limit| self.limit(limit));
         let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
-        let mut total = Verdict::Passed;
+        let mut total = TestVerdict::Passed;
         for round in 1..=test.repeat.rounds {
             let (round, rounds) = match (test.repeat.rounds, context.round) {
                 (1, Some(of_group)) => of_group,
@@ -411,6 +411,6 @@ impl Scheduler<'_> {
 }
 
 /// The verdict on a test with `#[ignore]`.
-fn ignored(test: &Test) -> Verdict {
-    Verdict::Ignored(test.ignore.unwrap_or_default().to_owned())
+fn ignored(test: &Test) -> TestVerdict {
+    TestVerdict::Ignored(test.ignore.unwrap_or_default().to_owned())
 }

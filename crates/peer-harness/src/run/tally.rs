@@ -1,6 +1,6 @@
 //! Counts the results of the tests and groups directly inside a group, for one round.
 
-use peer_report::verdict::Verdict;
+use peer_report::verdict::TestVerdict;
 
 use crate::declare::Until;
 
@@ -15,7 +15,7 @@ pub(super) struct Tally {
 }
 
 impl Tally {
-    pub(super) fn count(&mut self, verdict: &Verdict) {
+    pub(super) fn count(&mut self, verdict: &TestVerdict) {
         self.passed += usize::from(verdict.is_ok());
         self.failed += usize::from(verdict.fails());
     }

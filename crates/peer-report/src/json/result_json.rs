@@ -7,7 +7,7 @@ use crate::facts::description::Description;
 use crate::facts::line::Line;
 use crate::render::palette::Palette;
 use crate::render::result::{Earlier, Rendered, skip_reason};
-use crate::verdict::Verdict;
+use crate::verdict::TestVerdict;
 
 /// Returns `None` for an empty list, so that its field is left out.
 pub fn some(texts: &[String]) -> Option<&[String]> {
@@ -53,7 +53,7 @@ fn attempt<'a>(earlier: &'a Earlier<'_>) -> Object<'a> {
 pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
     let Rendered { report, last, details, .. } = result;
     let (event, verdict) = words(&report.verdict);
-    let time_limit = matches!(report.verdict, Verdict::TimedOut(_)).then(|| "time limit exceeded".to_owned());
+    let time_limit = matches!(report.verdict, TestVerdict::TimedOut(_)).then(|| "time limit exceeded".to_owned());
     let earlier: Vec<_> = result.earlier.iter().map(attempt).collect();
     Object::event(if report.test().is_some() { "test" } else { "hook" }, event)
         .with("name", report.name.as_str())
@@ -78,16 +78,16 @@ pub fn result<'a>(result: &'a Rendered<'_>) -> Object<'a> {
 }
 
 /// Returns two names for a verdict: libtest's event name, and the value of our `verdict` field.
-pub fn words(verdict: &Verdict) -> (&'static str, &'static str) {
+pub fn words(verdict: &TestVerdict) -> (&'static str, &'static str) {
     match verdict {
-        Verdict::Passed => ("ok", "passed"),
-        Verdict::Flaky { .. } => ("ok", "flaky"),
-        Verdict::Failed => ("failed", "failed"),
-        Verdict::TimedOut(_) => ("failed", "timed_out"),
-        Verdict::Infrastructure => ("failed", "infrastructure"),
-        Verdict::Leaked => ("failed", "leaked"),
-        Verdict::Crashed => ("failed", "crashed"),
-        Verdict::Ignored(_) | Verdict::Skipped(_) => ("ignored", "skipped"),
-        Verdict::Interrupted => ("failed", "interrupted"),
+        TestVerdict::Passed => ("ok", "passed"),
+        TestVerdict::Flaky { .. } => ("ok", "flaky"),
+        TestVerdict::Failed => ("failed", "failed"),
+        TestVerdict::TimedOut(_) => ("failed", "timed_out"),
+        TestVerdict::Infrastructure => ("failed", "infrastructure"),
+        TestVerdict::Leaked => ("failed", "leaked"),
+        TestVerdict::Crashed => ("failed", "crashed"),
+        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => ("ignored", "skipped"),
+        TestVerdict::Interrupted => ("failed", "interrupted"),
     }
 }

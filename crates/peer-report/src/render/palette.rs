@@ -6,7 +6,7 @@ use std::fmt::Display;
 use anstyle::{AnsiColor, Style};
 use peer_base::util::sanitize;
 
-use crate::verdict::Verdict;
+use crate::verdict::TestVerdict;
 
 /// The colors that are assigned to nodes in rotation. No other text uses these colors.
 const NODES: [AnsiColor; 6] = [
@@ -68,10 +68,10 @@ impl Palette {
     }
 
     /// Paints text in the color of a verdict.
-    pub fn verdict(self, verdict: &Verdict, text: impl Display) -> String {
+    pub fn verdict(self, verdict: &TestVerdict, text: impl Display) -> String {
         match verdict {
-            Verdict::Passed => self.good(text),
-            Verdict::Flaky { .. } | Verdict::Ignored(_) | Verdict::Skipped(_) => {
+            TestVerdict::Passed => self.good(text),
+            TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
                 self.paint(AnsiColor::Yellow.on_default(), text)
             }
             _ => self.bad(text),

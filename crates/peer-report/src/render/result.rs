@@ -13,7 +13,7 @@ use crate::cause::first_cause::FirstCause;
 use crate::cause::ranking::Diagnosis;
 use crate::problem::Problem;
 use crate::report::{Attempt, Blocked, Report, Unit};
-use crate::verdict::{SkippedBy, Verdict};
+use crate::verdict::{SkippedBy, TestVerdict};
 
 /// Stands for the attempt of a test that did not run.
 static NOT_RUN: LazyLock<Attempt> = LazyLock::new(Attempt::default);
@@ -183,17 +183,17 @@ pub fn round(report: &Report) -> Option<String> {
 }
 
 /// The verdict as it appears in a test's result line, in libtest's wording.
-pub fn word(verdict: &Verdict) -> String {
+pub fn word(verdict: &TestVerdict) -> String {
     match verdict {
-        Verdict::Passed => "ok".to_owned(),
-        Verdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),
-        Verdict::Failed => "FAILED".to_owned(),
-        Verdict::TimedOut(limit) => format!("FAILED (timed out after {})", timeouts::display(*limit)),
-        Verdict::Infrastructure => "FAILED (infrastructure)".to_owned(),
-        Verdict::Leaked => "FAILED (leaked)".to_owned(),
-        Verdict::Crashed => "FAILED (crashed)".to_owned(),
-        Verdict::Interrupted => "FAILED (interrupted)".to_owned(),
-        Verdict::Ignored(_) | Verdict::Skipped(_) => {
+        TestVerdict::Passed => "ok".to_owned(),
+        TestVerdict::Flaky { attempt } => format!("ok (flaky: passed on attempt {attempt})"),
+        TestVerdict::Failed => "FAILED".to_owned(),
+        TestVerdict::TimedOut(limit) => format!("FAILED (timed out after {})", timeouts::display(*limit)),
+        TestVerdict::Infrastructure => "FAILED (infrastructure)".to_owned(),
+        TestVerdict::Leaked => "FAILED (leaked)".to_owned(),
+        TestVerdict::Crashed => "FAILED (crashed)".to_owned(),
+        TestVerdict::Interrupted => "FAILED (interrupted)".to_owned(),
+        TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
             skip_reason(verdict).map_or_else(|| "ignored".to_owned(), |why| format!("ignored, {why}"))
         }
     }
@@ -201,11 +201,11 @@ pub fn word(verdict: &Verdict) -> String {
 
 /// Why a test was skipped. The reason is joined into one line, because a second line could be mistaken for another
 /// test's result.
-pub fn skip_reason(verdict: &Verdict) -> Option<String> {
+pub fn skip_reason(verdict: &TestVerdict) -> Option<String> {
     let why = match verdict {
-        Verdict::Ignored(why) => why.clone(),
-        Verdict::Skipped(SkippedBy::Sequence(by)) => format!("`{by}` failed earlier in the sequence"),
-        Verdict::Skipped(SkippedBy::Init(init)) => format!("`{init}` failed"),
+        TestVerdict::Ignored(why) => why.clone(),
+        TestVerdict::Skipped(SkippedBy::Sequence(by)) => format!("`{by}` failed earlier in the sequence"),
+        TestVerdict::Skipped(SkippedBy::Init(init)) => format!("`{init}` failed"),
         _ => return None,
     };
     let lines: Vec<&str> = why.split(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()).collect();

@@ -41,7 +41,7 @@ fn failed() -> Report {
     Report {
         name,
         unit: Unit::PlainTest,
-        verdict: Verdict::Failed,
+        verdict: TestVerdict::Failed,
         attempts,
         attempt: 1,
         round: 1,

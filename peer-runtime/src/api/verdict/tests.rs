@@ -37,7 +37,7 @@ fn end(ending: &Ending) -> End<'_> {
     End { ending, peer: LINKED, is_late: false, observed: &[] }
 }
 
-fn verdict(end: End<'_>) -> Verdict {
+fn verdict(end: End<'_>) -> Judgement {
     judge(Facts::End(end), Context::Test, Policy::default())
 }
 
@@ -109,8 +109,8 @@ fn a_stop_that_was_not_delivered_explains_no_crash() {
 
 #[test]
 fn observations_and_policies() {
+    use Judgement::{Asked, Warns};
     use Observation::{Attempt, Error, ExitStatus, Output, State};
-    use Verdict::{Asked, Warns};
     let (crash, failed_stop) = (unasked(ABORTED), stopped(true, false, Reason::Exited(3)));
     let (exit, finished) = (unasked(Reason::Exited(3)), unasked(Reason::Exited(0)));
     let (unread, warns) =
@@ -144,8 +144,8 @@ fn observations_and_policies() {
 #[test]
 fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
     let tool = |ending, observed| verdict(End { peer: Traits { is_tool: true, ..LINKED }, observed, ..end(&ending) });
-    assert_eq!(tool(unasked(Reason::Exited(0)), &[]), Verdict::Asked);
-    assert_eq!(tool(unasked(Reason::Exited(2)), &[Observation::Output]), Verdict::Warns(Concern::UnreadExit));
+    assert_eq!(tool(unasked(Reason::Exited(0)), &[]), Judgement::Asked);
+    assert_eq!(tool(unasked(Reason::Exited(2)), &[Observation::Output]), Judgement::Warns(Concern::UnreadExit));
     assert_eq!(tool(unasked(Reason::Exited(2)), &[]), FAILS);
     assert_eq!(tool(unasked(ABORTED), &[Observation::Output]), FAILS);
     assert_eq!(tool(announced(unasked(Reason::Exited(101))), &[Observation::Output]), FAILS);
@@ -154,7 +154,7 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 #[test]
 fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
     let late = |ending| verdict(End { is_late: true, ..end(&ending) });
-    assert_eq!([Reason::Exited(1), ABORTED].map(unasked).map(late), [Verdict::Warns(Concern::InFinalStop); 2]);
+    assert_eq!([Reason::Exited(1), ABORTED].map(unasked).map(late), [Judgement::Warns(Concern::InFinalStop); 2]);
     assert_eq!([SEGFAULT, Reason::Exited(139)].map(unasked).map(late), [FAILS; 2]);
     assert_eq!(late(announced(unasked(Reason::Exited(1)))), FAILS);
 }
@@ -163,9 +163,9 @@ fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
 fn the_bond_decides_what_an_unread_crash_means() {
     let with = |bond, exit| verdict(End { peer: Traits { bond, ..LINKED }, ..end(&unasked(exit)) });
     let warnings = [Bond::Starting, Bond::Unlinked, Bond::Loose].map(|bond| with(bond, SEGFAULT));
-    assert_eq!(warnings, [Concern::InFirstBoot, Concern::Unlinked, Concern::Tolerated].map(Verdict::Warns));
-    assert_eq!(with(Bond::Starting, Reason::Exited(2)), Verdict::Asked);
-    assert_eq!(with(Bond::Starting, Reason::Exited(139)), Verdict::Warns(Concern::InFirstBoot));
+    assert_eq!(warnings, [Concern::InFirstBoot, Concern::Unlinked, Concern::Tolerated].map(Judgement::Warns));
+    assert_eq!(with(Bond::Starting, Reason::Exited(2)), Judgement::Asked);
+    assert_eq!(with(Bond::Starting, Reason::Exited(139)), Judgement::Warns(Concern::InFirstBoot));
     assert_eq!(with(Bond::Fatal, Reason::Exited(0)), FAILS);
 }
 
@@ -176,7 +176,7 @@ fn a_nemesis_and_an_exploration_accept_fewer_excuses() {
         judge(Facts::End(End { observed: &[Observation::Reason], ..end(&ending) }), context, Policy::default())
     };
     assert_eq!([Reason::Exited(3), ABORTED].map(|exit| read(Context::Nemesis, exit)), [FAILS; 2]);
-    assert_eq!([Reason::Exited(3), ABORTED].map(|exit| read(Context::Recovery, exit)), [Verdict::Asked, FAILS]);
+    assert_eq!([Reason::Exited(3), ABORTED].map(|exit| read(Context::Recovery, exit)), [Judgement::Asked, FAILS]);
 }
 
 #[test]
@@ -212,8 +212,8 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
 fn strict_mode_fails_each_warning_that_is_not_allowed() {
     let strict = Policy { is_strict: true, ..Policy::default() }.allowing(&[Warning::Crash, Warning::Panic]);
     let with = |facts| judge(facts, Context::Test, strict);
-    assert_eq!(with(Facts::Child { crashes: None }), Verdict::Fails(Some(Concern::Other(Warning::Child))));
-    assert_eq!(with(Facts::Other(Concern::Other(Warning::Panic))), Verdict::Asked);
+    assert_eq!(with(Facts::Child { crashes: None }), Judgement::Fails(Some(Concern::Other(Warning::Child))));
+    assert_eq!(with(Facts::Other(Concern::Other(Warning::Panic))), Judgement::Asked);
     assert_eq!(with(Facts::End(end(&unasked(ABORTED)))), FAILS, "only a warning can be allowed");
 }
 
@@ -230,6 +230,6 @@ fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
         };
         judge(Facts::Printed(printed), Context::Test, Policy::default())
     };
-    assert_eq!(fatal(Warning::Panic), Verdict::Asked);
-    assert_eq!(fatal(Warning::Sanitizer), Verdict::Warns(Concern::Other(Warning::Sanitizer)));
+    assert_eq!(fatal(Warning::Panic), Judgement::Asked);
+    assert_eq!(fatal(Warning::Sanitizer), Judgement::Warns(Concern::Other(Warning::Sanitizer)));
 }

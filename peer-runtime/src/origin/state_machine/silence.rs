@@ -8,7 +8,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 use crate::api::observation::Observation;
 use crate::api::options::Crashes;
-use crate::api::verdict::{Bond, Context, End, Facts, Traits, Verdict, judge};
+use crate::api::verdict::{Bond, Context, End, Facts, Judgement, Traits, judge};
 use crate::api::warning::Policy;
 
 const STATUSES: [i32; 7] = [0, 1, 3, 101, 130, 139, 143];
@@ -107,19 +107,19 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
             || bond == Bond::Starting && !matches!(exit, Reason::Killed(_));
         let case = || format!("seed {seed}: {end:?}, {context:?}, {crashes:?}, {done:?}");
         match verdict(false) {
-            Verdict::Asked => {
+            Judgement::Asked => {
                 assert!(is_normal || is_asked || is_read, "{}", case());
                 counts[0] += 1;
             }
-            Verdict::Warns(concern) => {
-                assert_eq!(verdict(true), Verdict::Fails(Some(concern)), "{}", case());
+            Judgement::Warns(concern) => {
+                assert_eq!(verdict(true), Judgement::Fails(Some(concern)), "{}", case());
                 counts[1] += 1;
             }
-            Verdict::Fails(_) => counts[2] += 1,
+            Judgement::Fails(_) => counts[2] += 1,
         }
         let has_halted = ending.requests.stop.as_ref().is_some_and(|stop| stop.has_halted);
         if exit.is_trap() && !has_halted && bond == Bond::Linked && crashes == Crashes::Fail && observed.is_empty() {
-            assert_eq!(verdict(false), Verdict::Fails(None), "{}", case());
+            assert_eq!(verdict(false), Judgement::Fails(None), "{}", case());
         }
     }
     assert!(counts.iter().all(|count| *count > 2_000), "{counts:?}");
