@@ -22,7 +22,6 @@ mod verify;
 
 pub use argument::{Argument, Displayed};
 pub use endpoint::Endpoint;
-#[cfg_attr(not(feature = "erlang"), allow(unreachable_pub, reason = "only this feature exports it"))]
 pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};

@@ -4,8 +4,8 @@ use std::fmt;
 
 use peer_node::diag::error::Error;
 
-#[derive(Clone)]
-#[allow(unreachable_pub, reason = "the real type is exported")]
+/// Has no values.
+#[derive(Clone, Debug)]
 pub enum Erlang {}
 
 impl Erlang {
