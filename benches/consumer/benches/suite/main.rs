@@ -28,7 +28,10 @@ fn ticks(executable: &str, runs: &[Vec<&str>]) -> f64 {
 
 /// Prints a ratio of CPU times.
 fn print(what: &str, (measured, baseline): (f64, f64), aim: f64) {
-    println!("{what}: {:.2} times the CPU time ({measured} and {baseline} ticks); the aim is {aim}", measured / baseline);
+    println!(
+        "{what}: {:.2} times the CPU time ({measured} and {baseline} ticks); the aim is {aim}",
+        measured / baseline
+    );
 }
 
 fn main() {
@@ -55,7 +58,9 @@ fn with_redis() {
     let list = String::from_utf8(Command::new(&on_peer).arg("--list").output().unwrap().stdout).unwrap();
     let each: Vec<_> = list.lines().filter_map(|line| Some(vec!["--exact", line.strip_suffix(": test")?])).collect();
     // One test at a time: the home-made harness can give one port to two tests.
-    for (how, runs, aim) in [("in one process", vec![vec!["--test-threads=1"]], 1.3), ("a process for each test", each, 1.75)] {
+    for (how, runs, aim) in
+        [("in one process", vec![vec!["--test-threads=1"]], 1.3), ("a process for each test", each, 1.75)]
+    {
         let mut pairs: Vec<_> = (0..ROUNDS).map(|_| (ticks(&on_peer, &runs), ticks(&on_command, &runs))).collect();
         pairs.sort_by(|a, b| (a.0 / a.1).total_cmp(&(b.0 / b.1)));
         print(how, pairs[ROUNDS / 2], aim);
