@@ -1,14 +1,12 @@
 //! Forwards a loopback port of this machine into a network.
 
-use std::io::{self, Read};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::os::SEND_QUIETLY;
 use peer_base::util::io_thread;
 use socket2::SockRef;
-use tokio::io::Interest;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -39,33 +37,14 @@ pub fn start(network: Arc<Network>, to: SocketAddr) -> io::Result<(SocketAddr, A
     Ok((address, task.abort_handle()))
 }
 
-async fn relay(client: TcpStream, network: Arc<Network>, to: SocketAddr) {
+async fn relay(mut client: TcpStream, network: Arc<Network>, to: SocketAddr) {
     let relayed = async {
-        let server = network.connect(CLIENT, to).await?;
+        let mut server = network.connect(CLIENT, to).await?;
         server.set_nodelay(true).and(client.set_nodelay(true))?;
-        tokio::try_join!(copy(&client, &server), copy(&server, &client))
+        tokio::io::copy_bidirectional(&mut client, &mut server).await
     };
     if relayed.await.is_err() {
         // Pass the error on to the client as a TCP reset. This fails only if the client has already disconnected.
         let _ = SockRef::from(&client).set_linger(Some(Duration::ZERO));
-    }
-}
-
-/// Copies one direction of a connection, and then passes its end on. tokio has this only with its feature `io-util`,
-/// which would make cargo build tokio again for the feature `faults`.
-async fn copy(from: &TcpStream, to: &TcpStream) -> io::Result<()> {
-    let mut buffer = vec![0; 8 << 10];
-    loop {
-        let length = from.async_io(Interest::READABLE, || (&*SockRef::from(from)).read(&mut buffer)).await?;
-        if length == 0 {
-            // This fails if `to` has been reset. The copy in the other direction still delivers what it has read.
-            let _ = SockRef::from(to).shutdown(Shutdown::Write);
-            return Ok(());
-        }
-        let mut rest = &buffer[..length];
-        while !rest.is_empty() {
-            let send = || SockRef::from(to).send_with_flags(rest, SEND_QUIETLY.bits().cast_signed());
-            rest = &rest[to.async_io(Interest::WRITABLE, send).await?..];
-        }
     }
 }
