@@ -9,3 +9,25 @@ use peer::prelude::*;
 async fn a_println_from_another_file_gets_its_own_arguments() {
     assert_eq!(println!("{a"), 2);
 }
+
+/// Nor do internal items take names that a user's code may have.
+mod names {
+    use peer::prelude::*;
+    use peer::scope;
+
+    mod scope {}
+
+    trait Raft {
+        fn id(&self) -> u8 {
+            7
+        }
+    }
+
+    impl Raft for Peer {}
+    impl Raft for peer::Scope {}
+
+    #[peer_test(nodes = 1)]
+    async fn an_extension_trait_keeps_its_methods(nodes: Nodes) {
+        assert_eq!([nodes[0].id(), scope().unwrap().id()], [7, 7]);
+    }
+}

@@ -53,7 +53,7 @@ pub fn root() -> &'static Scope {
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
 
-/// Returns the scope of the calling thread. See [`crate::scope()`].
+/// Returns the scope of the calling thread. See [`crate::current_scope`].
 pub fn scope() -> Option<Scope> {
     let has_root = || MARK.get().is_none_or(|mark| mark.is_some_and(|mark| !mark.is_set()));
     entered().or_else(|| PLAIN_TEST.get()?()).or_else(|| has_root().then(|| root().clone()))
