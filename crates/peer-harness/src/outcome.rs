@@ -9,7 +9,7 @@ mod node_panics;
 mod peers;
 
 pub use attempt::AttemptOutcome;
-pub(crate) use errors::{claim_panic, not_booted, returned};
+pub(crate) use errors::{Raised, claim_panic, not_booted, returned};
 pub(crate) use finished::{Finished, Subject};
 pub(crate) use incidents::{Consequences, Ended};
 pub(crate) use peers::Peers;

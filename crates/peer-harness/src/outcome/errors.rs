@@ -6,32 +6,70 @@ use peer_runtime::scope::Scope;
 
 use crate::declare::BodyError;
 
+/// Why a job did not pass.
+pub(crate) enum Raised {
+    Problem(Problem),
+    /// The text of this error may need a backtrace from a node, which must not count against the job's time limit.
+    Error(BodyError),
+}
+
+impl From<Problem> for Raised {
+    fn from(problem: Problem) -> Self {
+        Self::Problem(problem)
+    }
+}
+
+impl Raised {
+    /// The problem without the text of a `peer::Error`, which asks no node.
+    pub(crate) fn outline(&self) -> Problem {
+        match self {
+            Self::Problem(problem) => problem.clone(),
+            Self::Error(error) => Problem::Returned(outline(error)),
+        }
+    }
+
+    pub(crate) fn into_problem(self) -> Problem {
+        match self {
+            Self::Problem(problem) => problem,
+            Self::Error(error) => returned(error),
+        }
+    }
+}
+
 pub(crate) fn returned(error: BodyError) -> Problem {
-    let own = error.error().map(described);
-    let (text, location, at) = match error {
+    Problem::Returned(described(&error))
+}
+
+pub(crate) fn not_booted(error: Error) -> Problem {
+    Problem::Boot(described(&BodyError::Error(error)))
+}
+
+fn described(error: &BodyError) -> ErrorProblem {
+    let mut problem = outline(error);
+    if let Some((own, error)) = problem.own.as_mut().zip(error.error()) {
+        let error = error.clone().without_output();
+        (problem.text, own.text_for_hang) = (error.to_string(), error.without_timeout_hint().to_string());
+    }
+    problem
+}
+
+fn outline(error: &BodyError) -> ErrorProblem {
+    let own = error.error().map(|error| {
+        Box::new(OwnError {
+            text_for_hang: String::new(),
+            node: error.node().map(str::to_owned),
+            is_timeout: error.is_timeout(),
+            is_barrier: error.is_barrier(),
+            is_of_node: error.is_panic() || error.is_boot_failed() || error.down_reason().is_some(),
+            is_infrastructure: error.is_infrastructure(),
+        })
+    });
+    let (text, location, at) = match error.clone() {
         BodyError::Failed { text, location, at, .. } => (text, Some(location), Some(at)),
         BodyError::Error(_) => Default::default(),
         BodyError::Other(text, at) => (text, None, Some(at)),
     };
-    Problem::Returned(ErrorProblem { location, at, ..own.unwrap_or(ErrorProblem { text, ..ErrorProblem::default() }) })
-}
-
-pub(crate) fn not_booted(error: Error) -> Problem {
-    Problem::Boot(described(&error))
-}
-
-fn described(error: &Error) -> ErrorProblem {
-    let error = error.clone().without_output();
-    let own = OwnError {
-        text_for_hang: error.clone().without_timeout_hint().to_string(),
-        node: error.node().map(str::to_owned),
-        is_timeout: error.is_timeout(),
-        is_barrier: error.is_barrier(),
-        is_returned: error.is_returned(),
-        is_of_node: error.is_panic() || error.is_boot_failed() || error.down_reason().is_some(),
-        is_infrastructure: error.is_infrastructure(),
-    };
-    ErrorProblem { text: error.to_string(), own: Some(Box::new(own)), ..ErrorProblem::default() }
+    ErrorProblem { text, at, location, own }
 }
 
 /// Takes the panic of `problem` out of the scope's output, since the report shows it as the failure. A backtrace takes

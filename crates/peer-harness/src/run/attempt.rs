@@ -18,7 +18,7 @@ use super::worker::{Job, Purpose, Worker};
 use crate::declare::{Body, Fixtures, Hook, Inputs, Test, TestStatus, Value};
 use crate::event::{EventSink, Note};
 use crate::everywhere;
-use crate::outcome::{AttemptOutcome, Consequences, Ended, claim_panic, returned};
+use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, claim_panic};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]
@@ -157,7 +157,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                 let value = match init {
                     Some(init) => (init.run)(&Inputs { fixtures: visible(fixtures), ..Inputs::default() })
                         .await
-                        .map_err(returned)?,
+                        .map_err(Raised::Error)?,
                     None => None,
                 };
                 // If the harness has abandoned the attempt, `passed` holds `None`. The early return then drops the
@@ -171,9 +171,9 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
             let nodes = booting.nodes().await?;
             match test.body {
                 Body::Here(body) => {
-                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(returned)
+                    body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Raised::Error)
                 }
-                Body::Everywhere(_) => everywhere::run(test, &nodes).await,
+                Body::Everywhere(_) => everywhere::run(test, &nodes).await.map_err(Raised::Problem),
             }
             .map(|()| None)
         })

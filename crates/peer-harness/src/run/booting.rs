@@ -12,7 +12,7 @@ use peer_runtime::origin::{AfterRestart, Handle, Peer};
 use peer_runtime::scope::{Nodes, Scope, ct_peer};
 
 use crate::declare::{BodyError, Each, Member, Test};
-use crate::outcome::{not_booted, returned};
+use crate::outcome::{Raised, not_booted, returned};
 
 /// The future of a node's boot, which is already in progress.
 type Boot = Pin<Box<dyn Future<Output = Result<Peer, Error>> + Send>>;
@@ -33,7 +33,7 @@ impl Booting {
     }
 
     /// Waits until all nodes have booted, and runs `each` for them.
-    pub(super) async fn nodes(self) -> Result<Nodes, Problem> {
+    pub(super) async fn nodes(self) -> Result<Nodes, Raised> {
         let mut boots = self.boots.unwrap_or_else(|| start_all(self.test, &self.scope))?;
         let mut nodes = Vec::new();
         let mut left = &mut boots[..];
@@ -50,7 +50,7 @@ impl Booting {
         }
         if let Some(each) = self.test.each {
             for (rank, node) in nodes.iter().enumerate() {
-                each(node.clone(), rank).await.map_err(returned)?;
+                each(node.clone(), rank).await.map_err(Raised::Error)?;
                 node.handle.after_restart(again(each, Arc::downgrade(&node.handle), rank));
             }
         }

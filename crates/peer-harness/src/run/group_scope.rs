@@ -14,7 +14,7 @@ use super::nemesis;
 use super::worker::{Job, Purpose, Worker};
 use crate::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::event::{EventSink, Note};
-use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, claim_panic, returned};
+use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_panic};
 
 /// Why the scope of a group ends.
 const FINISHED: &str = "its group has finished";
@@ -143,7 +143,7 @@ impl GroupScope {
 
 /// A job that runs a hook.
 pub(super) fn hook_job(hook: &'static Hook, inputs: Inputs) -> Job {
-    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(returned) }))
+    Box::new(move || Box::pin(async move { (hook.run)(&inputs).await.map_err(Raised::Error) }))
 }
 
 /// Creates a job that drops fixtures. A drop may panic. The job enters the runtime's handle, because a `Drop`

@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use super::cancel::{Cancel, Subscription};
 use crate::awaits;
 use crate::declare::{Flavor, RuntimeSpec, Value, drive};
-use crate::outcome::Peers;
+use crate::outcome::{Peers, Raised};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
 /// timetrap, for example. After this time, its end hooks run anyway.
@@ -40,7 +40,7 @@ const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 /// The result of a job.
 pub(super) type JobResult = Result<Option<Value>, Problem>;
 /// A job for a worker: a closure that is called on the worker's thread to create the future to run.
-pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = JobResult>>> + Send>;
+pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<Value>, Raised>>>> + Send>;
 
 /// What a job is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -413,21 +413,21 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                         }
                     })
                 }));
-                let result = result.unwrap_or_else(|payload| Err(panicked(payload)));
-                if let Err(Problem::Returned(ErrorProblem { location: None, .. })) = &result {
+                let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
+                let outline = result.as_ref().err().map(Raised::outline);
+                if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
                     // Read the peers' pending output, and wait briefly for peers that are exiting. For an error from
                     // the test's own code, `failure::met` has already done this, but not for an error that the harness
                     // itself created.
                     scope::settle(scope);
                 }
-                let problem =
-                    result.as_ref().err().filter(|problem| !(should_panic && problem.panic_message().is_some()));
+                let problem = outline.as_ref().filter(|problem| !(should_panic && problem.panic_message().is_some()));
                 // Sending fails, here and below, only if the `Worker` has been dropped.
                 if problem.is_some() {
                     let _ = events.send(WorkerEvent::Ending(number));
                 }
                 let peers = Box::new(Peers::after(scope, problem));
-                let _ = events.send(WorkerEvent::Done(number, result, peers));
+                let _ = events.send(WorkerEvent::Done(number, result.map_err(Raised::into_problem), peers));
                 // A current-thread runtime runs tasks only during a job. After the last job, it can therefore be
                 // dropped without waiting for the scope to end. If the job was stopped, keep the runtime until the
                 // scope has ended.
