@@ -82,8 +82,6 @@ pub struct OwnError {
     pub node: Option<String>,
     pub is_timeout: bool,
     pub is_barrier: bool,
-    /// Whether a remote function has returned an error.
-    pub is_returned: bool,
     /// Whether the error is a node's panic, crash or failed boot.
     pub is_of_node: bool,
     pub is_infrastructure: bool,

@@ -159,6 +159,9 @@ impl UntypedCall {
                     Refusal::NotRun => ErrorKind::Io,
                     Refusal::Returned => ErrorKind::Returned,
                 };
+                if refusal == Refusal::Returned {
+                    self.peer.link.calls.returned_err(self.name.shown());
+                }
                 if refusal == Refusal::Undef {
                     let outdated =
                         cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));

@@ -61,7 +61,7 @@ impl Failure<'_> {
             has_waited: self.problem.is_timeout(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
             is_barrier: error.is_some_and(|error| error.is_barrier),
-            is_returned: error.is_some_and(|error| error.is_returned),
+            is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: error.is_some_and(|error| error.is_of_node) || is_rank_panic && !self.problem.is_timeout(),
             is_invalid_history: false,

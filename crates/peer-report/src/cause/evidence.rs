@@ -33,7 +33,7 @@ pub struct Symptom {
     /// answer to a request.
     pub is_polling: bool,
     pub is_barrier: bool,
-    /// Whether the test failed with the error of a call whose function returned an error.
+    /// Whether a remote function has returned an error to the test, which may explain the failure.
     pub is_returned: bool,
     pub is_lost_connection: bool,
     /// Whether the failure is itself a node's panic, crash or failed boot, and therefore already states its cause.

@@ -80,6 +80,11 @@ impl Snapshot {
         Some(format!("{}: {}", self.id(), self.peer.process.tracing_remark()?))
     }
 
+    /// Whether a function of the peer has returned an error between `since` and the time of the snapshot.
+    pub fn has_returned_error(&self, since: Instant) -> bool {
+        self.last_err.as_ref().is_some_and(|(_, at)| *at >= since)
+    }
+
     /// Whether the peer is waiting at a barrier for other nodes.
     pub fn is_at_barrier(&self) -> bool {
         !self.barriers.is_empty()
