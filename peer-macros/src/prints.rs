@@ -24,8 +24,8 @@ pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
     prints.then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
 }
 
-/// The file of the test, the files of the modules around it, and the root of the crate. Only these can bring a macro into
-/// scope.
+/// The file of the test, the files of the modules around it, and the root of the crate. A user's macro nearly always comes
+/// into scope through one of these.
 fn enclosing_files() -> impl Iterator<Item = TokenStream> {
     let own = proc_macro::is_available().then(|| proc_macro::Span::call_site().local_file()).flatten();
     let folders = own.iter().flat_map(|file| file.ancestors().skip(1));

@@ -144,7 +144,7 @@ fn print(Consequences { problem, warnings }: Consequences) {
     let (lines, hint) = match problem {
         None => return,
         Some(Problem::UnnoticedCrash(exits)) => (exits.into_iter().map(|exit| exit.text).collect(), None),
-        Some(Problem::Warned { lines, hint }) => (lines, Some(hint)),
+        Some(Problem::Warned { lines, hint, .. }) => (lines, Some(hint)),
         Some(problem) => (vec![problem.to_string()], None),
     };
     let lines = lines.into_iter().map(|line| format!("{line}; no test expected this, so the run fails"));

@@ -34,7 +34,7 @@ pub enum Problem {
     /// The test passed, but linked peers crashed and the test did not notice.
     UnnoticedCrash(Vec<Crash>),
     /// The test passed, but strict mode forbids these warnings. The hint says how to allow them.
-    Warned { lines: Vec<String>, hint: String },
+    Warned { lines: Vec<String>, hint: String, locations: Vec<Location> },
     /// The body called `peer::skip` with this reason.
     Skipped(String),
     /// A hook before the test did not pass.
@@ -227,6 +227,7 @@ impl Problem {
     /// All source locations that the problem names: its own, those of its crashes, and those in its message and backtrace.
     pub fn locations(&self) -> Vec<Location> {
         let (crashes, backtrace) = match self.innermost() {
+            Self::Warned { locations, .. } => return locations.clone(),
             Self::UnnoticedCrash(crashes) => (&crashes[..], None),
             Self::Rank(failure) => (&[][..], failure.backtrace.as_deref()),
             problem => (&[][..], problem.backtrace()),
@@ -282,7 +283,7 @@ impl fmt::Display for Problem {
                 }
                 Ok(())
             }
-            Self::Warned { lines, hint } => write!(f, "{}\n  help: {hint}", lines.join("\n")),
+            Self::Warned { lines, hint, .. } => write!(f, "{}\n  help: {hint}", lines.join("\n")),
             Self::Skipped(why) => f.write_str(why),
             Self::Init { problem, .. } if problem.is_skip() => write!(f, "{problem}"),
             Self::Init { hook, problem } | Self::End { hook, problem, .. } => write!(f, "{hook} failed: {problem}"),

@@ -9,6 +9,7 @@ use peer_base::diag::span::{Period, Violation};
 use peer_base::diag::stacks::NodeStacks;
 use serde::Serialize;
 
+use super::foreign::places;
 use super::problem::Problem;
 use super::verdict::{ShouldPanic, TestVerdict};
 use crate::cause::evidence::Evidence;
@@ -22,7 +23,7 @@ use crate::facts::place::RunningFunction;
 use crate::facts::replay::Replay;
 use crate::facts::timeline::{BandSpan, TestActivity};
 
-/// How many lines of output, of all nodes together, a repeated block may span.
+/// How many lines of output, of all nodes together, a repeated backtrace may span.
 const BLOCK: usize = 1_000;
 
 #[cfg(test)]
@@ -219,20 +220,20 @@ impl Attempt {
         self.problem.as_ref().map_or(TestVerdict::Failed, TestVerdict::of)
     }
 
-    /// Removes each block of a node's output that the failure message repeats, such as the backtrace of a remote panic.
-    /// A block is a line that ends with a colon, and the indented lines after it.
+    /// Removes each backtrace in a node's output that the failure message repeats. Such a backtrace has a heading that
+    /// names a source location of the message, and indented frames of which the message has one, too.
     pub fn drop_repeated_output(&mut self) {
-        let Some(problem) = &self.problem else { return };
-        let quoted: HashSet<&str> = problem.message().lines().map(str::trim).collect();
+        let message = self.problem.as_ref().map_or("", Problem::message);
+        let named: HashSet<Location> = places::all(message).collect();
+        let is_named = |line: &Line| places::all(&line.text).any(|location| named.contains(&location));
+        let is_heading = |line: &Line| line.text.ends_with(':') && !line.node.is_empty() && is_named(line);
         let mut is_dropped = vec![false; self.output.len()];
-        for (at, head) in
-            self.output.iter().enumerate().filter(|(_, line)| !line.node.is_empty() && line.text.ends_with(':'))
-        {
+        for (at, heading) in self.output.iter().enumerate().filter(|(_, line)| is_heading(line)) {
             let later =
-                self.output.iter().enumerate().skip(at + 1).take(BLOCK).filter(|(_, line)| line.node == head.node);
-            let block = later.take_while(|(_, line)| line.text.starts_with(' '));
-            if block.clone().nth(1).is_some() && block.clone().all(|(_, line)| quoted.contains(line.text.trim())) {
-                block.map(|(at, _)| at).chain([at]).for_each(|at| is_dropped[at] = true);
+                self.output.iter().enumerate().skip(at + 1).take(BLOCK).filter(|(_, line)| line.node == heading.node);
+            let frames = later.take_while(|(_, line)| line.text.starts_with(' '));
+            if frames.clone().any(|(_, line)| is_named(line)) {
+                frames.map(|(at, _)| at).chain([at]).for_each(|at| is_dropped[at] = true);
             }
         }
         let mut is_dropped = is_dropped.into_iter();

@@ -34,3 +34,25 @@ impl CrashReport {
 fn unless_absent<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
     Ok(T::deserialize(deserializer).unwrap_or_default())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    type WithoutLocation = (Option<String>, String, bool);
+
+    #[test]
+    fn a_report_is_understood_with_and_without_its_location() {
+        let older: WithoutLocation = (Some("at src/kv.rs:7:5".to_owned()), "frames".to_owned(), true);
+        let ((place, details, is_overflow), location) = (older.clone(), Location::parse("src/kv.rs:7:5"));
+        let report = CrashReport { place, details, is_overflow, frames: location.iter().cloned().collect(), location };
+        let bytes = postcard::to_stdvec(&report).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
+        assert_eq!(postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(), older);
+        let report = CrashReport { frames: Vec::new(), ..report };
+        let bytes = postcard::to_stdvec(&(&older, &report.location)).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
+        let bytes = postcard::to_stdvec(&older).unwrap();
+        assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), CrashReport { location: None, ..report });
+    }
+}

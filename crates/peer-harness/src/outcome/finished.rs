@@ -25,13 +25,15 @@ pub(crate) struct Finished {
     pub(crate) report: Report,
     /// The files for the bundle of the last attempt.
     pub(crate) contents: Contents,
+    /// The arguments for the command that reruns a failed test: whether the test is ignored, and its seed.
+    rerun: Option<(Ignored, Option<u64>)>,
 }
 
 impl Finished {
     /// Creates the result of a test or a hook that has a single round.
     pub(crate) fn new(name: &str, subject: Subject, verdict: TestVerdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
         let last = outcomes.pop();
-        let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| rerun(name, subject, last.seed));
+        let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| Some((rerun_as(subject)?, last.seed)));
         let (last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
         let attempts: Vec<_> = outcomes.into_iter().map(|earlier| earlier.attempt).chain(last).collect();
         let unit = match subject {
@@ -43,8 +45,14 @@ impl Finished {
         let hooks = own.into_iter().chain(attempts.iter().flat_map(failed_hooks));
         let hooks = hooks.filter_map(|hook| Some((hook.to_owned(), location(&Hook::find(hook)?.place)))).collect();
         let (name, attempt) = (name.to_owned(), attempts.len().max(1));
-        let report = Report { name, unit, verdict, attempts, attempt, round: 1, rounds: 1, hooks, rerun };
-        Self { report, contents: contents.unwrap_or_default() }
+        let report = Report { name, unit, verdict, attempts, attempt, round: 1, rounds: 1, hooks, rerun: None };
+        Self { report, contents: contents.unwrap_or_default(), rerun }
+    }
+
+    /// Adds the command that reruns a failed test. That may ask cargo, so the reporter does it, while the run goes on.
+    pub(crate) fn add_rerun(&mut self) {
+        self.report.rerun =
+            self.rerun.take().and_then(|(ignored, seed)| rerun::with_variables(&self.report.name, ignored, seed));
     }
 
     pub(crate) fn in_round(self, round: u32, rounds: u32) -> Self {
@@ -72,13 +80,13 @@ fn failed_hooks(attempt: &Attempt) -> impl Iterator<Item = &str> {
     first.into_iter().chain(attempt.later.iter().map(|(hook, _)| hook)).map(String::as_str)
 }
 
-/// The command that reruns a test. Returns `None` for a hook, and for a test that depends on earlier tests in its
-/// sequence.
-fn rerun(name: &str, subject: Subject, seed: Option<u64>) -> Option<String> {
-    let ignored = match subject {
-        Subject::Test(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => Ignored::of(test),
-        Subject::PlainTest => Ignored::of_plain_test(),
-        _ => return None,
-    };
-    rerun::with_variables(name, ignored, seed)
+/// Returns `None` for what cannot be rerun alone: a hook, and a test that depends on earlier tests in its sequence.
+fn rerun_as(subject: Subject) -> Option<Ignored> {
+    match subject {
+        Subject::Test(test) if runner::is_process_per_test() || before_in_sequence(test) == 0 => {
+            Some(Ignored::of(test))
+        }
+        Subject::PlainTest => Some(Ignored::of_plain_test()),
+        _ => None,
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use peer_base::diag::location::Location;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::api::incident::{Incident, Judged};
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
@@ -76,7 +77,19 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
     match kinds[..] {
         [] => None,
         [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
-        _ => Some(Problem::Warned { lines: lines(&warnings), hint: Warning::hint(&kinds) }),
+        _ => Some(Problem::Warned {
+            lines: lines(&warnings),
+            hint: Warning::hint(&kinds),
+            locations: warnings.iter().filter_map(location).collect(),
+        }),
+    }
+}
+
+fn location(judged: &Judged) -> Option<Location> {
+    match &judged.incident {
+        Incident::Exit(exit) => exit.location().cloned(),
+        Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
+        _ => None,
     }
 }
 

@@ -105,8 +105,10 @@ pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
     let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };
+    // The portable back end does not learn the exit status.
+    let why = if peer_base::os::IS_LINUX_BACKEND { "the run failed" } else { "a test may have failed" };
     let text = format!(
-        "the run failed, so the plain tests without a report keep their directories in {}; to get a report for a test \
+        "{why}, so the plain tests without a report keep their directories in {}; to get a report for a test \
          that returned an error, run that test alone with `--exact`",
         parent.display()
     );

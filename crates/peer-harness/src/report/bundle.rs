@@ -33,6 +33,7 @@ impl Bundles {
     /// Writes the bundle of a failed attempt that will be retried.
     pub(super) fn retried(&mut self, mut finished: Finished) {
         let pages = self.retried.entry(finished.report.name.clone()).or_default();
+        finished.add_rerun();
         finished.report.attempt = pages.len() + 1;
         plain::problems(&record(&mut finished, true));
         pages.push(finished.report.attempts.pop().and_then(|last| last.bundle.page));
@@ -94,7 +95,7 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
 }
 
 /// Writes the bundle of the last attempt, and adds its page to the report.
-pub(super) fn write(Finished { report, contents }: &mut Finished, is_retried: bool) -> Result<(), String> {
+pub(super) fn write(Finished { report, contents, .. }: &mut Finished, is_retried: bool) -> Result<(), String> {
     let sources = sources::excerpts(&report.locations());
     let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
     for Core { node, command, .. } in &facts.cores {

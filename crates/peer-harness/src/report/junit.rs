@@ -30,7 +30,7 @@ pub(super) struct JUnit {
 }
 
 impl JUnit {
-    /// Creates the report file, with a placeholder which says that the run has not report. The final report replaces
+    /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
     /// the placeholder.
     pub(super) fn create(path: &Path) -> Result<Self, String> {
         let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
@@ -120,7 +120,7 @@ impl JUnit {
         names.find(|name| self.names.insert(name.clone())).unwrap_or(name)
     }
 
-    /// Writes the results so far, and an error that says that the run has not report.
+    /// Writes the results so far, and an error that says that the run has not finished.
     fn write_unfinished(&self, why: &str) -> io::Result<()> {
         let mut status = TestCaseStatus::non_success(NonSuccessKind::Error);
         status.set_type("not ended").set_message(text(why));

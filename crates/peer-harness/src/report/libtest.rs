@@ -98,6 +98,7 @@ impl Libtest {
     }
 
     fn finished(&mut self, finished: &mut Finished) {
+        finished.add_rerun();
         #[cfg(feature = "harness")]
         self.bundles.record(finished);
         let report = &finished.report;

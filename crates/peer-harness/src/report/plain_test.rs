@@ -20,6 +20,7 @@ impl PlainReport {
     /// Renders the failure of the test `name`, and writes its bundle.
     pub(crate) fn new(name: &str, outcome: AttemptOutcome) -> Self {
         let mut finished = Finished::new(name, Subject::PlainTest, outcome.attempt.verdict(), vec![outcome]);
+        finished.add_rerun();
         #[cfg(feature = "harness")]
         if crate::bundle::is_wanted() {
             let problem = super::bundle::write(&mut finished, false).err();

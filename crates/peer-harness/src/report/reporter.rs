@@ -137,6 +137,7 @@ impl Reporter {
             }
             Event::Retried(finished) => self.bundles.retried(*finished),
             Event::UnitFinished { mut finished, done } => {
+                finished.add_rerun();
                 self.bundles.record(&mut finished);
                 self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
             }

@@ -45,7 +45,7 @@ impl fmt::Display for Activity {
 /// Something that the test itself did.
 #[derive(Clone, Debug, Serialize)]
 pub enum TestActivity {
-    /// The test wrote a line to `test_writer`.
+    /// The test printed a line.
     Line { at: Duration, text: String },
     /// This many lines before `at` were dropped.
     Dropped { at: Duration, lines: usize },

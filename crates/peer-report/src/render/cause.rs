@@ -106,9 +106,11 @@ impl Cause {
         let Some(first) = lines.next() else { return headline };
         headline = format!("{headline}: {first}");
         let rest: Vec<&str> = lines.collect();
-        // A single word and a colon announce a list. Of several lists, the last one is the conclusion.
-        let announces = |line: &&str| line.strip_suffix(':').is_some_and(|word| word.chars().all(char::is_alphabetic));
-        let more = match rest.iter().rposition(announces) {
+        // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion if it announces a list.
+        let is_labelled = |line: &&str| {
+            line.split_once(':').is_some_and(|(word, _)| word != "help" && word.chars().all(char::is_alphabetic))
+        };
+        let more = match rest.iter().rposition(is_labelled).filter(|at| rest[*at].ends_with(':')) {
             _ if first.ends_with(':') => &rest[..],
             Some(list) => &rest[list..],
             None => &rest[..rest.iter().take_while(|line| SIDES.iter().any(|side| line.starts_with(side))).count()],
@@ -224,5 +226,9 @@ mod tests {
         assert_eq!(headline(assertion), "a: not equal: no copy; left: None; right: Some(1)");
         let barrier = "timed out after 3s\n  arrived:\n    the test\n  missing:\n    `n-1`: idle";
         assert_eq!(headline(barrier), "a: timed out after 3s; missing: `n-1`: idle");
+        assert_eq!(
+            headline("timed out\narrived:\n  the test\nmissing: 1 of 2 parties; all have arrived"),
+            "a: timed out"
+        );
     }
 }

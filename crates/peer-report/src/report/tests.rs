@@ -91,20 +91,21 @@ fn an_invalid_history_is_not_explained_by_a_wait() {
 }
 
 #[test]
-fn a_block_that_the_message_repeats_is_dropped() {
-    let output = [
-        ("a", "stack:"),
-        ("a", "  0: f"),
-        ("b", "  0: f"),
-        ("a", "  1: g"),
-        ("a", "other:"),
-        ("a", "  0: f"),
-        ("a", "  1: h"),
-    ];
-    let output = output.map(|(node, text)| line(node, text)).into();
-    let mut attempt =
-        Attempt { problem: Some(Problem::error("failed\n    0: f\n    1: g")), output, ..Attempt::default() };
+fn only_a_backtrace_that_the_message_repeats_is_dropped() {
+    let backtrace = [("a", "of kv.rs:7:5:"), ("a", "  0: f"), ("b", "  at kv.rs:7:5"), ("a", "  at kv.rs:7:5")];
+    let others = [("a", "members:"), ("a", "  x"), ("a", "  y"), ("a", "of kv.rs:8:5:"), ("a", "  at kv.rs:7:5")];
+    let output = backtrace.iter().chain(&others).map(|(node, text)| line(node, text)).collect();
+    let problem = Some(Problem::error("panicked at kv.rs:7:5:\nmembers:\n  x\n  y\n0: f\n  at kv.rs:7:5"));
+    let mut attempt = Attempt { problem, output, ..Attempt::default() };
     attempt.drop_repeated_output();
-    let kept: Vec<_> = attempt.output.iter().map(Line::to_string).collect();
-    assert_eq!(kept, ["b |   0: f", "a | other:", "a |   0: f", "a |   1: h"]);
+    let kept: Vec<_> = attempt.output.iter().map(|line| (&*line.node, &*line.text)).collect();
+    assert_eq!(kept, [&backtrace[2..3], &others].concat());
+}
+
+#[test]
+fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
+    let mut report = failed();
+    let problem = Problem::Warned { lines: Vec::new(), hint: String::new(), locations: vec![at(8)] };
+    report.attempts[0] = Attempt { problem: Some(problem), evidence: None, ..report.attempts[0].clone() };
+    assert_eq!(report.locations(), [at(8)]);
 }
