@@ -38,7 +38,7 @@ impl Search {
             true => self.handled.keys().copied().collect(),
             false => Proc::of(self.pid).threads().collect(),
         };
-        sort::by_key(&mut tids, |tid| Some(*tid) != self.last);
+        sort::by_key(&mut tids, |tid| (Some(*tid) != self.last, *tid));
         // Check both the installed handlers and the blocked signals, since either sign of a running handler can be
         // absent. With `SA_NODEFER`, the handler does not block its signal. With `SA_RESETHAND`, the handler is
         // uninstalled when it starts.

@@ -20,6 +20,7 @@ use super::sample::Sample;
 use super::snapshots::Past;
 use super::thread::Thread;
 use super::{listing, missing, module, unanswered, unwind};
+use crate::sort;
 use crate::view::{Connection, Functions, NodeStacks};
 
 pub(super) struct Node {
@@ -129,7 +130,9 @@ impl Sampled {
                 executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
         }
-        executables.values().flat_map(|siblings| missing::of(siblings)).collect()
+        let mut all: Vec<_> = executables.values().flat_map(|siblings| missing::of(siblings)).collect();
+        sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
+        all
     }
 }
 

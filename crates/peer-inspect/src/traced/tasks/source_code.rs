@@ -1,6 +1,7 @@
 //! Guesses from a server's source code whether a variable was moved or dropped. Debug information does not say so.
 //!
-//! A guess selects the holder that a chain of waits names, and can withdraw a deadlock. It never establishes one: see
+//! A guess selects the holder that a chain of waits names. The guess that a variable was moved or dropped can withdraw a
+//! deadlock, but never establishes one: see
 //! [`Holding::Doubtful`](crate::traced::actor::Holding::Doubtful).
 
 use std::ops::RangeInclusive;
@@ -23,14 +24,15 @@ pub(crate) fn use_of(source: &str, name: &str, lines: RangeInclusive<u64>) -> Us
         let (before, after) = (&code[..at], &code[at + name.len()..]);
         let is_other = before.ends_with(is_word) || after.starts_with(is_word) || before.ends_with('.');
         let is_formatted = before.ends_with('{') && after.starts_with(['}', ':']);
-        let is_borrowed = is_formatted
-            || before.trim_end_matches("mut ").ends_with(['&', '*'])
-            || after.trim_start().starts_with(['.', '[']);
+        let is_referenced = before.trim_end_matches("mut ").ends_with(['&', '*']);
+        let is_borrowed = is_formatted || is_referenced || after.trim_start().starts_with(['.', '[']);
         let member = after.trim_start().strip_prefix('.').map(|rest| rest.trim_start_matches(is_word));
         match () {
             () if is_other => Use::Kept,
             () if !is_borrowed || closure.is_some_and(|start| start < at) => Use::Moved,
             () if member.is_some_and(|rest| rest.starts_with(['(', ':'])) => Use::Called,
+            // A field that is passed on by value may be the guard.
+            () if member.is_some_and(|rest| rest.starts_with([')', ',', ';'])) && !is_referenced => Use::Moved,
             () => Use::Kept,
         }
     });
@@ -110,12 +112,23 @@ mod tests {
         let of = |line: &str| use_of(&format!("let rows = take();\n{line}\ndrop(rows);"), "rows", 2..=2);
         assert_eq!([of("rows.commit();"), of("rows.size += 1;")], [Use::Called, Use::Kept]);
         let moves = |line: &str| of(line) == Use::Moved;
-        for line in ["drop(rows);", "rows = changed.wait(rows);", "Log { rows, size }", "spawn(move || rows.len());"] {
+        for line in [
+            "drop(rows);",
+            "drop(rows.guard);",
+            "rows = changed.wait(rows);",
+            "Log { rows, size }",
+            "spawn(move || rows.len());",
+        ] {
             assert!(moves(line), "{line}");
         }
-        for line in
-            ["rows.push(1);", "*rows += 1;", "f(&mut rows, &rows)", "rows[0]", "all_rows(self.rows) // drop(rows)"]
-        {
+        for line in [
+            "rows.push(1);",
+            "*rows += 1;",
+            "f(&mut rows, &rows)",
+            "rows[0]",
+            "f(&rows.size)",
+            "all_rows(self.rows) // drop(rows)",
+        ] {
             assert!(!moves(line), "{line}");
         }
         assert!(!moves("println!(\"{rows}\");"));
