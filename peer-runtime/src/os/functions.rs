@@ -12,7 +12,7 @@ mod macos;
 #[cfg(target_os = "linux")]
 pub use elf::Functions;
 #[cfg(target_os = "macos")]
-pub(crate) use macos::Functions;
+pub use macos::Functions;
 
 // The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
@@ -45,6 +45,7 @@ pub fn callers() -> Vec<usize> {
 mod tests {
     #[test]
     fn this_executable_has_symbols() {
-        assert!(super::has_symbols());
+        // The call keeps the linker from removing the function that `has_symbols` looks for.
+        assert!(!super::callers().is_empty() && super::has_symbols());
     }
 }

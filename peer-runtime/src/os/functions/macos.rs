@@ -15,7 +15,7 @@ pub struct Functions {
 
 impl Functions {
     /// The functions whose mangled names contain one of `parts`.
-    pub(crate) fn named(parts: &'static [&'static str]) -> Self {
+    pub fn named(parts: &'static [&'static str]) -> Self {
         // The dynamic loader can only map an address to a name, so search the file.
         let file = std::env::current_exe().and_then(File::open);
         let names = file.ok().and_then(macho::symbol_names).unwrap_or_default();
@@ -23,11 +23,11 @@ impl Functions {
     }
 
     /// Whether the executable is known to have at least one matching function.
-    pub(crate) fn exist(&self) -> bool {
+    pub fn exist(&self) -> bool {
         self.exist
     }
 
-    pub(crate) fn contain(&self, address: usize) -> bool {
+    pub fn contain(&self, address: usize) -> bool {
         // SAFETY: `dladdr` never dereferences the address. The name that it returns is either null or a C string inside
         // a loaded executable or library.
         unsafe {
