@@ -7,6 +7,7 @@ pub mod name;
 pub mod network_host;
 pub mod sanitize;
 pub mod setting;
+pub mod sort;
 pub mod threads;
 pub mod timeouts;
 mod tokio_context;

@@ -23,8 +23,6 @@ mod none;
 #[cfg(stacks)]
 mod os;
 #[cfg(stacks)]
-mod sort;
-#[cfg(stacks)]
 mod traced;
 
 pub use crash_watch::{CheckDepth, Condition, CrashWatch, Tracing, is_traceable};

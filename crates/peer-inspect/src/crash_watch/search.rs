@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, STOP_POLL};
 
 use super::observed::Delivery;
 use super::tracing::CheckDepth;
 use crate::os::crash_notice::FrameRegisters;
 use crate::os::{self, CRASH_SIGNALS, Proc, RunState, ThreadStatus, tracer};
-use crate::sort;
 use crate::traced::{self, InHandler};
 
 /// How long to wait for a suspect thread to stop or to block. The I/O thread is blocked during this wait.

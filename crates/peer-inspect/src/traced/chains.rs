@@ -3,10 +3,10 @@
 use std::collections::{HashMap, HashSet};
 
 use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party};
+use peer_base::util::sort;
 
 use super::actor::{Progress, WaitKind};
 use super::graph::{Edge, Graph, Holder, Id, Key};
-use crate::sort;
 
 /// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
 /// possible holders.

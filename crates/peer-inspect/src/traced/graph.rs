@@ -5,10 +5,10 @@ use std::collections::{HashMap, HashSet};
 
 use peer_base::diag::hang::{Link, WayOut};
 use peer_base::diag::node_id::NodeId;
+use peer_base::util::sort;
 
 use super::actor::{Actor, Holding, Progress, Resource, Wait, WaitKind};
 use super::sockets::{Endpoint, Socket, Sockets};
-use crate::sort;
 
 /// A snapshot of a node's actors and sockets.
 #[derive(Clone, Copy)]

@@ -6,9 +6,10 @@ use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
+use peer_base::util::sort;
+
 use super::budget::Chunk;
 use crate::os::Proc;
-use crate::sort;
 
 /// The size of one read, in bytes: `BLOCK` for reading a value and its surroundings, and `CHUNK` for scanning a heap.
 const BLOCK: usize = 1 << 10;

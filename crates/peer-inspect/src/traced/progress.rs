@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, PROGRESS};
 
 use crate::os::{self, Counters, Proc};
-use crate::sort;
 
 /// The number of sampling rounds for an idle node, and for a busy node. A busy node needs more rounds, because a few
 /// samples can miss a task that spins and yields. Such a task is neither running nor scheduled while its thread polls

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::hang::{Activity, Link};
+use peer_base::util::sort;
 
 use super::chains::{Chains, Followed};
 use super::connections::{Seen, Tracked};
 use super::exchange::Status;
 use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
-use crate::sort;
 
 /// A request younger than this is not reported, because it may simply still be in progress.
 const YOUNGEST: Duration = Duration::from_millis(150);

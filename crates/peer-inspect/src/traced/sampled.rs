@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::hang::{Activity, Hang, Missing};
 use peer_base::diag::node_id::NodeId;
-use peer_base::util::timeouts;
+use peer_base::util::{sort, timeouts};
 
 use super::connections::Tracked;
 use super::findings::Findings;
@@ -20,7 +20,6 @@ use super::sample::Sample;
 use super::snapshots::Past;
 use super::thread::Thread;
 use super::{listing, missing, module, unanswered, unwind};
-use crate::sort;
 use crate::view::{Connection, Functions, NodeStacks};
 
 pub(super) struct Node {

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use peer_base::util::setting;
+use peer_base::util::{setting, sort};
 
 use super::budget;
 use super::connections::{RELATED, Seen, Tracked};
@@ -16,7 +16,6 @@ use super::module::Module;
 use super::progress::Unchanged;
 use super::sockets::{Endpoint, Sockets};
 use crate::os::Proc;
-use crate::sort;
 
 /// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);

@@ -1,12 +1,12 @@
 //! A stable sort that compiles to little code.
 //!
-//! Users build this crate without optimization, and the standard library's sort is compiled again for each call site.
-//! For the same reason, this crate uses a B-tree only where the order of its keys matters.
+//! Users build these crates without optimization, and the standard library's sort is compiled again for each call site.
+//! For the same reason, they use a B-tree only where the order of its keys matters.
 
 use std::cmp::Ordering;
 
 /// Like [`slice::sort_by_key`].
-pub(crate) fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+pub fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
     if items.len() > 1 {
         let swaps = swaps(items.len(), &|one, other| key(&items[one]).cmp(&key(&items[other])));
         for (one, other) in swaps {
