@@ -2,6 +2,8 @@
 
 use std::sync::OnceLock;
 
+use peer_base::util::sort;
+
 use crate::protocol::wire::message::{Function, Refusal};
 
 mod remote;
@@ -84,7 +86,7 @@ fn functions() -> &'static [(&'static RemoteFunction, &'static str)] {
     SORTED.get_or_init(|| {
         let all = REMOTE_FUNCTIONS.iter().chain(OWN.get().copied().unwrap_or_default());
         let mut all: Vec<_> = all.map(|function| (function, (function.type_name)())).collect();
-        all.sort_by_key(|(function, type_name)| (*type_name, function.module, function.name, function.place));
+        sort::by_key(&mut all, |(function, type_name)| (*type_name, function.module, function.name, function.place));
         all
     })
 }

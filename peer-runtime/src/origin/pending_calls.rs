@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::sort;
 use peer_base::util::timeouts::{self, Deadline, GONE, NAMES};
 use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
@@ -114,7 +115,7 @@ impl PendingCalls {
         };
         let is_call = |call: &&PendingCall| &*call.name.function != QUESTION;
         let mut calls: Vec<_> = self.table.lock().pending.values().filter(is_call).map(in_flight).collect();
-        calls.sort_by_key(|call| (!call.has_caller, std::cmp::Reverse(call.time)));
+        sort::by_key(&mut calls, |call| (!call.has_caller, std::cmp::Reverse(call.time)));
         calls
     }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, sort};
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use crate::origin::{Incarnation, Peer};
-use crate::{origin::Snapshot, process::host::HostLease};
+use crate::origin::{Incarnation, Peer, Snapshot};
+use crate::process::host::HostLease;
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
@@ -168,7 +168,7 @@ impl Peers {
     pub(super) fn snapshots(&self) -> Vec<Snapshot> {
         let mut all: Vec<_> = self.entries.lock().iter().map(|entry| Snapshot::of(&entry.peer.current())).collect();
         // Labels differ only in their numbers, so sorting by length and then by text gives numeric order.
-        all.sort_by_key(|peer| peer.id().label.map_or((usize::MAX, None), |label| (label.len(), Some(label))));
+        sort::by_key(&mut all, |peer| peer.id().label.map_or((usize::MAX, None), |label| (label.len(), Some(label))));
         all
     }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
-use peer_base::util::{io_thread, threads};
+use peer_base::util::{io_thread, sort, threads};
 use peer_report::facts::files::FileEntry;
 use peer_runtime::diag::state::PeerState;
 use peer_runtime::origin::Footprint;
@@ -98,7 +98,7 @@ impl Files {
             }
         }
         files.copy_all(found);
-        files.entries.sort_by(|one, other| one.source.cmp(&other.source));
+        sort::by_key(&mut files.entries, |entry| entry.source.clone());
         files
     }
 
@@ -268,7 +268,7 @@ fn budget(run: &Path) -> u64 {
 /// Reduces `found` to at most [`COPIED`] files, and returns the removed files. Files whose names differ only in their
 /// digits, such as `1.wal` and `2.wal`, form a series. The oldest files of the longest series are removed first.
 fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
-    found.sort_by_key(|file| std::cmp::Reverse(file.metadata.modified().ok()));
+    sort::by_key(found, |file| std::cmp::Reverse(file.metadata.modified().ok()));
     let mut series = HashMap::new();
     let mut ranked = Vec::new();
     for file in found.drain(..) {
@@ -277,7 +277,7 @@ fn take_excess(found: &mut Vec<Found>) -> Vec<Found> {
         *rank += 1;
         ranked.push(((*rank, !is_log(&file.source)), file));
     }
-    ranked.sort_by_key(|(rank, _)| *rank);
+    sort::by_key(&mut ranked, |(rank, _)| *rank);
     found.extend(ranked.into_iter().map(|(_, file)| file));
     found.split_off(COPIED.min(found.len()))
 }

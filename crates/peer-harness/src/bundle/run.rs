@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use std::{fs, io};
 
 use peer_base::util::timeouts::BUNDLES_KEPT;
-use peer_base::util::{name, setting};
+use peer_base::util::{name, setting, sort};
 use peer_report::page;
 use peer_runtime::os::processes::start_time;
 use peer_runtime::os::secure_dir;
@@ -96,7 +96,7 @@ fn remove_old(parent: &Path) -> io::Result<()> {
     for entry in fs::read_dir(parent)? {
         runs.extend(entry?.file_name().to_str().and_then(|name| Some((time_of(name)?, name.to_owned()))));
     }
-    runs.sort();
+    sort::by_key(&mut runs, Clone::clone);
     for (started, old) in runs.iter().rev().skip(KEPT - 1) {
         // Keep a run whose index has changed recently: a long run may still be adding bundles.
         let changed = fs::metadata(parent.join(old).join(page::FILE)).and_then(|list| list.modified());

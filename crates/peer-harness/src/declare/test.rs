@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use peer_base::util::sort;
 use peer_node::diag::failure::Failure;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::verdict::ShouldPanic;
@@ -193,7 +194,7 @@ impl Test {
 /// Returns all tests, sorted by source location.
 pub(crate) fn tests() -> Vec<&'static Test> {
     let mut tests: Vec<_> = TESTS.iter().collect();
-    tests.sort_by_key(|test| (test.place, test.module, test.name));
+    sort::by_key(&mut tests, |test| (test.place, test.module, test.name));
     tests
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::util::io_thread::{self, Pending};
+use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, NAMES, UNLIMITED};
 use peer_node::api::codec;
 use peer_node::api::mailbox::Mailbox;
@@ -166,7 +167,7 @@ impl Ranks {
 
     /// Returns the first failure. A skip counts only if nothing failed.
     fn first_cause(&mut self) -> Option<RankFailure> {
-        self.failed.sort_by_key(|(failure, _)| failure.order());
+        sort::by_key(&mut self.failed, |(failure, _)| failure.order());
         let mut failed = self.failed.drain(..);
         let (mut first, panic) = failed.next()?;
         self.scope.panics().keep_remote(panic);

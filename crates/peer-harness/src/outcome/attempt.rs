@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
+use peer_base::util::sort;
 use peer_inspect::Connection;
 use peer_report::cause::first_cause::FirstCause;
 use peer_report::facts::replay::Replay;
@@ -118,7 +119,7 @@ impl AttemptOutcome {
         let Some(until) = self.failed_at.map(|at| at.saturating_duration_since(scope.since())) else { return };
         self.attempt.output.extend(scope.shared_output().into_iter().filter(|line| line.at <= until));
         // The sort is stable, so lines with the same timestamp keep their order.
-        self.attempt.output.sort_by_key(|line| line.at);
+        sort::by_key(&mut self.attempt.output, |line| line.at);
     }
 
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.

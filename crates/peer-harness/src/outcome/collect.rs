@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
+use peer_base::util::sort;
 use peer_report::cause::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
@@ -37,7 +38,7 @@ impl Failure<'_> {
         let (text, mut hang) = (self.problem.message(), self.peers.stacks.hang());
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
-        hang.requests.sort_by_key(|request| !mentions(text, &format!(":{}", request.port)));
+        sort::by_key(&mut hang.requests, |request| !mentions(text, &format!(":{}", request.port)));
         let symptom = self.symptom(text);
         let (exits, calls) = (self.exits(), self.calls(&hang, text));
         let panics = self.panics(text, &symptom, &exits);
@@ -56,7 +57,7 @@ impl Failure<'_> {
         let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
         names.retain(|name| is_subject(name) || mentions(text, name));
-        names.sort_by_key(|name| !is_subject(name));
+        sort::by_key(&mut names, |name| !is_subject(name));
         Symptom {
             has_waited: self.problem.is_timeout(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
@@ -79,7 +80,7 @@ impl Failure<'_> {
         };
         let unlinked = self.scope.unlinked_exits().into_iter().filter(|it| it.exit.at <= self.at);
         let mut all: Vec<_> = linked.chain(unlinked.map(|it| self.exit(&it.exit, relation(&it)))).collect();
-        all.sort_by_key(|exit| std::cmp::Reverse(exit.before));
+        sort::by_key(&mut all, |exit| std::cmp::Reverse(exit.before));
         all
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use peer_base::diag::location::Location;
+use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::api::incident::{Incident, Judged};
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
@@ -48,7 +49,7 @@ impl Consequences {
         } else {
             let exit = |it: Judged| if let Incident::Exit(exit) = it.incident { Some(exit) } else { None };
             let mut exits: Vec<Arc<_>> = crashes.drain(..).filter_map(exit).collect();
-            exits.sort_by_key(|exit| exit.at);
+            sort::by_key(&mut exits, |exit| exit.at);
             let crash = |exit: Arc<UnexpectedExit>| Crash {
                 text: exit.to_string(),
                 location: exit.location().cloned(),
@@ -72,7 +73,7 @@ impl Consequences {
 fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
     let leak = |it: &Judged| if let Incident::Leak(leak) = &it.incident { Some(leak.clone()) } else { None };
     let mut kinds: Vec<_> = warnings.iter().filter_map(Judged::kind).collect();
-    kinds.sort_by_key(|kind| *kind as u32);
+    sort::by_key(&mut kinds, |kind| *kind as u32);
     kinds.dedup();
     match kinds[..] {
         [] => None,

@@ -1,13 +1,14 @@
 //! Collects the panics in the nodes of a failed test. There are two sources: the panics that the nodes have printed or
 //! logged, and the lists that the nodes return on request.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::diag::backtrace::users_location;
 use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::is_users_file;
+use peer_base::util::sort;
 use peer_base::util::timeouts::Deadline;
 use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
@@ -40,7 +41,7 @@ pub(crate) struct NodePanics {
     /// Panics that were not printed in the usual form, because the server installed its own panic hook.
     unprinted: Vec<NodePanic>,
     /// The node name and source location of each panic that the node's program caught.
-    caught: BTreeSet<(String, String)>,
+    caught: HashSet<(String, String)>,
     /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
     /// code.
     callers: Vec<(String, String, Location)>,
@@ -70,7 +71,7 @@ impl NodePanics {
                 }
             }
             let unknown = all.of_test(scope, false).into_iter().filter(|panic| panic.node == node);
-            for location in unknown.map(|panic| panic.location).collect::<BTreeSet<_>>() {
+            for location in unknown.map(|panic| panic.location).collect::<HashSet<_>>() {
                 if peer.has_caught(&location, deadline) {
                     all.caught.insert((node.into(), location));
                 } else if let Some((_, number)) =
@@ -98,7 +99,7 @@ impl NodePanics {
         all.extend(self.unprinted.iter().filter(|it| is_new(&all, it)).cloned().collect::<Vec<_>>());
         all.retain(|it| with_received || !it.is_received && !scope.incidents().has_stopped_before(it.at));
         all.retain(|it| it.at >= scope.since() && !self.caught.contains(&(it.node.clone(), it.location.clone())));
-        all.sort_by_key(|panic| panic.at);
+        sort::by_key(&mut all, |panic| panic.at);
         all
     }
 

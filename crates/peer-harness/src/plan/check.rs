@@ -1,6 +1,7 @@
 //! Validates the declarations. Rejects misplaced hooks, a group `weight` without an init hook, and fixture parameters
 //! that no init hook provides.
 
+use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
 use peer_runtime::scope::Nodes;
 
@@ -42,7 +43,7 @@ fn check_networks(branch: &Branch, problems: &mut Vec<String>) {
 /// Rejects hooks that are outside any group, and duplicate hooks of the same kind in one group or target.
 fn check_places(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
-    hooks.sort_by_key(|hook| hook.place);
+    sort::by_key(&mut hooks, |hook| hook.place);
     for (index, hook) in hooks.iter().enumerate() {
         let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.moment.is_of_suite());
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {

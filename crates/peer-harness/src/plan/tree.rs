@@ -1,5 +1,6 @@
 //! The tree of groups, with their hooks and tests, in source order.
 
+use peer_base::util::sort;
 use peer_node::protocol::registry::SourceLocation;
 
 use crate::declare::{self, GROUPS, Group, HOOKS, Hook, Moment, Test};
@@ -62,7 +63,7 @@ impl Branch {
                 inner.sort();
             }
         }
-        self.items.sort_by_key(Item::place);
+        sort::by_key(&mut self.items, Item::place);
     }
 
     /// All tests in this group and its nested groups, in order.
@@ -115,7 +116,7 @@ pub(crate) fn before_in_sequence(test: &Test) -> usize {
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
     let mut around: Vec<_> = GROUPS.iter().filter(|group| is_in(test.module, group.module)).collect();
-    around.sort_by_key(|group| group.module.len());
+    sort::by_key(&mut around, |group| group.module.len());
     around
 }
 

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
-use peer_base::util::sanitize;
+use peer_base::util::{sanitize, sort};
 
 use crate::cause::first_cause::Finding;
 use crate::facts::description::Description;
@@ -60,7 +60,7 @@ pub(super) fn json(result: &Rendered<'_>) -> String {
     events.extend(result.details.output.iter().map(|line| output(line, &reported)));
     events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
-    events.sort_by_key(|event| event.at);
+    sort::by_key(&mut events, |event| event.at);
     let line = |Event { at, took, node, nodes, kind, text, is_error }: &Event<'_>| {
         Object::default()
             .with("version", VERSION)

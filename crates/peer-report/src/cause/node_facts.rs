@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use peer_base::diag::node_id::NodeId;
+use peer_base::util::sort;
 use serde::Serialize;
 
 pub use self::error_lines::{ErrorLine, ErrorLines};
@@ -39,7 +40,7 @@ impl NodeFacts {
                 None => pressures.push((pressure, vec![node.clone()])),
             }
         }
-        pressures.sort_by_key(|(pressure, _)| !pressure.is_at_limit());
+        sort::by_key(&mut pressures, |(pressure, _)| !pressure.is_at_limit());
         Self { pressures, errors: ErrorLines::of(nodes, output, until) }
     }
 

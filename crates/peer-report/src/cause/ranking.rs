@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use peer_base::diag::hang::{Activity, Chain, Cycle, End, Party, WayOut};
 use peer_base::diag::node_id::NodeId;
+use peer_base::util::sort;
 
 use super::evidence::{Evidence, Exit, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
@@ -90,7 +91,7 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     // nodes react.
     all.extend(hang.stopped.iter().filter(|_| symptom.has_waited).cloned().map(Finding::Stopped));
     let mut cycles: Vec<_> = hang.cycles.iter().filter(|cycle| is_deadlock(cycle, symptom.has_waited)).collect();
-    cycles.sort_by_key(|cycle| !cycle.holds_up_request);
+    sort::by_key(&mut cycles, |cycle| !cycle.holds_up_request);
     all.extend(cycles.iter().map(|cycle| Finding::Cycle(from_named_node(evidence, cycle))));
     // A stall is a thread or task that spins or blocks its runtime. It may be only a consequence of another defect. So
     // omit a stall whose wait chain leads into a deadlock, and sort a stall that waits for another stall after the
@@ -98,7 +99,7 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let is_stall = |party: &Party| matches!(party.state, Activity::Spins | Activity::BlocksRuntime);
     let is_in_deadlock = |party: &Party| cycles.iter().flat_map(|it| &it.members).any(|it| it.is_alike(party));
     let mut stalls: Vec<_> = hang.stalls.iter().filter(|chain| !chain.parties.iter().any(is_in_deadlock)).collect();
-    stalls.sort_by_key(|chain| chain.parties.iter().filter(|party| is_stall(party)).count());
+    sort::by_key(&mut stalls, |chain| chain.parties.iter().filter(|party| is_stall(party)).count());
     let (awaited, other): (Vec<&Chain>, _) = stalls.into_iter().partition(|chain| is_awaited(evidence, chain));
     all.extend(awaited.into_iter().cloned().map(Finding::Chain));
     let has_original = |panic: &Panic| {
@@ -186,7 +187,7 @@ fn paths(evidence: &Evidence) -> Vec<Finding> {
     // A cast does not wait for the function that it starts, so the test is normally not waiting for such a function.
     // Include these functions only if the test failed at a barrier.
     let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
-    calls.sort_by_key(|call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
+    sort::by_key(&mut calls, |call| Reverse((call.is_named, symptom.nodes.contains(&call.node), call.is_awaited)));
     // Drop a request that has no wait chain if its node is running a remote call. What looks like a request may be just
     // the connection that carries the call.
     let is_call = |node: &NodeId| calls.iter().any(|call| call.node == *node);
@@ -212,7 +213,7 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
     let mut all: Vec<Finding> = Vec::new();
     // Put the longest chains first, because they may include the shorter chains.
     let mut suspects = hang.suspects.clone();
-    suspects.sort_by_key(|chain| Reverse(chain.parties.len()));
+    sort::by_key(&mut suspects, |chain| Reverse(chain.parties.len()));
     for finding in hang.cycles.iter().cloned().map(Finding::Cycle).chain(suspects.into_iter().map(Finding::Chain)) {
         let is_shown = |party| shown.iter().copied().chain(&all).any(|it| it.shows(party));
         if !finding.parties().first().is_some_and(is_shown) {

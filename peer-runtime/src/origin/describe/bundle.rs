@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use peer_base::util::sort;
 use peer_report::facts::timeline::{Activity, ActivityKind};
 
 use super::Snapshot;
@@ -22,7 +23,7 @@ impl Snapshot {
             took: *time,
         }));
         all.retain(|activity| activity.since + activity.took >= since);
-        all.sort_by_key(|activity| activity.since);
+        sort::by_key(&mut all, |activity| activity.since);
         let activity = |Done { kind, name, since: begun, took }| Activity {
             kind,
             name: name.to_string(),

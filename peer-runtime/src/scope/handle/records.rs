@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
+use peer_base::util::sort;
 use peer_node::diag::panic::Record;
 use peer_report::facts::labels::Labels;
 use peer_report::facts::line::Line;
@@ -101,7 +102,7 @@ impl Scope {
         for scope in self.and_outer() {
             spans.extend(scope.0.records.bands.lock().iter().filter_map(|band| band.span(self.since())));
         }
-        spans.sort_by_key(|span| span.at);
+        sort::by_key(&mut spans, |span| span.at);
         spans
     }
 
@@ -128,7 +129,7 @@ impl Scope {
         let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
         lines.extend(self.0.records.panics.take(last));
         // The sort is stable, so lines with the same timestamp keep their order.
-        lines.sort_by_key(|line| line.at);
+        sort::by_key(&mut lines, |line| line.at);
         lines
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 use std::io;
 
+use peer_base::util::sort;
 use peer_base::util::timeouts::{Deadline, KILLED, LOOK_AGAIN, STOP_POLL};
 use rustix::event::{Timespec, poll};
 use rustix::process::Signal;
@@ -155,7 +156,7 @@ impl SubtreeKill {
         let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
         let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
-        all.sort_by_key(|(started, leaked)| (*started, leaked.pid));
+        sort::by_key(&mut all, |(started, leaked)| (*started, leaked.pid));
         all.into_iter().map(|(_, leaked)| leaked).collect()
     }
 }

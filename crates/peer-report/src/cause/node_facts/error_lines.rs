@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use peer_base::diag::node_id::NodeId;
-use peer_base::util::truncate;
+use peer_base::util::{sort, truncate};
 use serde::Serialize;
 
 use crate::facts::line::{Line, LineKind};
@@ -64,7 +64,7 @@ fn distinct(nodes: &[NodeId], output: &[Line], until: Duration) -> Vec<ErrorLine
         .filter_map(|line| Some((line.at, *nodes.get(&*line.node)?, log_lines::error_message(&line.text)?)))
         .collect();
     // Sort by time, because `output` lists the lines of a group's nodes after the lines of the test's own nodes.
-    lines.sort_by_key(|(at, ..)| *at);
+    sort::by_key(&mut lines, |(at, ..)| *at);
     let (mut errors, mut positions) = (Vec::new(), HashMap::new());
     for (at, node, message) in lines {
         let position = *positions.entry(log_lines::pattern(&message)).or_insert_with(|| {

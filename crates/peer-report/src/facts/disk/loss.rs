@@ -3,6 +3,8 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use peer_base::util::sort;
+
 use super::words::{RANGE_SYNC, count, pages};
 
 /// The unsynced changes that `Peer::power_off` has undone. `Display` lists the affected files
@@ -72,7 +74,7 @@ pub enum NameChange {
 impl PowerLoss {
     #[doc(hidden)]
     pub fn new(mut files: Vec<FileLoss>, had_files: bool) -> Self {
-        files.sort_by(|one, other| (&one.path, &one.change).cmp(&(&other.path, &other.change)));
+        sort::by_key(&mut files, |file| (file.path.clone(), file.change.clone()));
         Self { files, exempt: Vec::new(), had_files, has_synced: false, tear: None }
     }
 
