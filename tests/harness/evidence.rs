@@ -148,5 +148,6 @@ fn a_location_in_an_installed_program_shows_no_source_of_the_workspace() {
     let [(bundle, summary)] = bundles(&folder);
     says(&summary["cause"], &["src/lib.rs:1:1"]);
     says(text(bundle.join("timeline.jsonl")), &[r#""kind":"panic""#]);
-    assert!(!summary["sources"].to_string().contains("src/lib.rs"), "{summary:#}");
+    let is_of_test = |source: &serde_json::Value| source["location"].as_str().unwrap().contains("evidence.rs");
+    assert!(summary["sources"].as_array().unwrap().iter().all(is_of_test), "{summary:#}");
 }
