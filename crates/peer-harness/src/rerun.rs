@@ -56,7 +56,7 @@ pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
     }
 }
 
-/// Returns the result of [`command`], or else the command that runs this executable directly.
+/// Returns the result of `command`, or else the command that runs this executable directly.
 pub fn command_or_executable(test: &str, ignored: Ignored) -> String {
     command(test, ignored).unwrap_or_else(|| directly(test, ignored))
 }

@@ -2,7 +2,7 @@
 //! or has crashed.
 //!
 //! The interface takes process ids and returns plain data. [`Stacks`] samples the threads and tasks of several nodes,
-//! and yields their frames and a [`hang::Hang`] with deadlocks and wait chains. [`Watch`] samples nodes while a request
+//! and yields their frames and a `Hang` with deadlocks and wait chains. [`Watch`] samples nodes while a request
 //! is unanswered. [`CrashWatch`] reports the source location of a crash. [`OwnThread`] and [`OwnStack`] locate user
 //! code in this process, and [`Elf`] looks up the sections of an executable. Stack listings and source locations are
 //! returned as text; ranking the findings and writing the report is the job of `peer-report`. Use this crate only

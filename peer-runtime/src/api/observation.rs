@@ -2,7 +2,7 @@
 //!
 //! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead, which
 //! means that the test never sees them: a history records them, or the nemesis or a cleanup receives them.
-//! [`is_for_test`] is the only place that decides whether an error reaches the test or is consumed.
+//! `is_for_test` is the only place that decides whether an error reaches the test or is consumed.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};

@@ -1,6 +1,6 @@
 //! Decides how an incident affects the result of its test.
 //!
-//! [`judge`] is the only place that decides this, and it reads only recorded facts. An incident is silent only if a rule
+//! `judge` is the only place that decides this, and it reads only recorded facts. An incident is silent only if a rule
 //! here says that the test has asked for it. The book has the same rules as tables, in `docs/src/crashes.md`.
 
 use peer_base::diag::reason::Reason;
