@@ -1,6 +1,8 @@
 //! The outcomes of tests and hooks, as data.
 
 mod attempt;
+#[cfg(feature = "harness")]
+mod bundle_facts;
 mod collect;
 mod errors;
 mod finished;

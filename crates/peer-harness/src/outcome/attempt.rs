@@ -1,19 +1,19 @@
 //! Collects how one attempt of a test or a hook ended, from its scope and its peers.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use peer_base::util::sort;
-use peer_inspect::Connection;
 use peer_report::cause::first_cause::FirstCause;
 use peer_report::facts::replay::Replay;
-use peer_report::facts::timeline::TestActivity;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_runtime::faults::session::NetworkReport;
 use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{self, Attachment, Scope};
 
+#[cfg(feature = "harness")]
+use super::bundle_facts;
 use super::collect::Failure;
 use super::peers::Peers;
 #[cfg(feature = "harness")]
@@ -128,6 +128,7 @@ impl AttemptOutcome {
     }
 
     /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
+    #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
     pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
         let since = self.peers.since.unwrap_or_else(Instant::now);
         let time = |at: Instant| at.saturating_duration_since(since);
@@ -137,43 +138,10 @@ impl AttemptOutcome {
         self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
         self.attempt.nodes = self.peers.described();
-        if has_failed {
-            self.add_bundle_facts(since);
+        #[cfg(feature = "harness")]
+        if has_failed && bundle::is_wanted() {
+            bundle_facts::add(&mut self.attempt, &self.peers, self.contents.files.as_ref(), &self.contents.attachments);
         }
         (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
-    }
-
-    fn add_bundle_facts(&mut self, since: Instant) {
-        let Self { attempt: Attempt { bundle: facts, nodes, took, .. }, peers, contents, .. } = self;
-        let time = |at: Instant| at.saturating_duration_since(since);
-        facts.started = Some(SystemTime::now() - peers.since.map_or(*took, |since| since.elapsed()));
-        (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.awaits.clone());
-        facts.attachments = contents.attachments.iter().map(|(name, _)| name.clone()).collect();
-        for Connection { node, port, seen: [first, last], unanswered_since } in peers.stacks.connections() {
-            let (at, unanswered) =
-                (time(unanswered_since.map_or(*first, |sent| sent.min(*first))), unanswered_since.map(time));
-            let (node, took) = (node.clone(), time(*last).saturating_sub(at));
-            facts.test.extend((*last >= since).then_some(TestActivity::Connection {
-                at,
-                took,
-                node,
-                port: *port,
-                unanswered,
-            }));
-        }
-        #[cfg(feature = "harness")]
-        if bundle::is_wanted() {
-            let (entries, seen) =
-                contents.files.as_ref().map(|it| (&it.entries[..], &it.cores[..])).unwrap_or_default();
-            facts.files = entries.to_vec();
-            for (node, peer) in
-                nodes.own.iter_mut().chain(&mut nodes.of_groups).chain(&mut nodes.shared).zip(peers.listed())
-            {
-                let footprint = peer.footprint();
-                (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_of_workspace);
-                node.limits = peers.readings.get(peer.name()).cloned();
-                facts.cores.extend(bundle::cores::find(&footprint, seen));
-            }
-        }
     }
 }

@@ -24,6 +24,7 @@ pub(crate) enum Subject {
 pub(crate) struct Finished {
     pub(crate) report: Report,
     /// The files for the bundle of the last attempt.
+    #[cfg_attr(not(feature = "harness"), expect(dead_code, reason = "there are no bundles"))]
     pub(crate) contents: Contents,
     /// The arguments for the command that reruns a failed test: whether the test is ignored, and its seed.
     rerun: Option<(Ignored, Option<u64>)>,
