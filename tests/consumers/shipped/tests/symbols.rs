@@ -8,7 +8,17 @@ const SERVER: &str = env!("CARGO_BIN_EXE_shipped");
 /// The functions of the C library that the feature `faults` replaces.
 const WRAPPERS: [&str; 5] = ["connect", "bind", "sendto", "sendmsg", "sendmmsg"];
 /// The origin, the harness, the keeper and the faults, and the libraries of process inspection.
-const TEST_CRATES: [&str; 9] = ["peer_runtime", "peer_harness", "peer_faults", "peer_report", "peer_keeper", "peer_disk", "peer_switch", "peer_inspect", "framehop"];
+const TEST_CRATES: [&str; 9] = [
+    "peer_runtime",
+    "peer_harness",
+    "peer_faults",
+    "peer_report",
+    "peer_keeper",
+    "peer_disk",
+    "peer_switch",
+    "peer_inspect",
+    "framehop",
+];
 
 /// The wrappers that an executable defines, and the test crates of which it has a symbol.
 fn test_code(executable: impl AsRef<std::path::Path>) -> Vec<&'static str> {
