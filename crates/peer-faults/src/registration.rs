@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use peer_base::diag::node_id::NodeId;
-use peer_harness::declare::{FromInputs, Inputs, Requirement};
+use peer_harness::private::{FromInputs, Inputs, Requirement};
 use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
 use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::diag::span::SpanKind;
-use peer_harness::declare::Test;
 use peer_harness::event::{EventSink, Note};
 use peer_harness::outcome::AttemptOutcome;
+use peer_harness::private::Test;
 use peer_harness::rerun;
 use peer_harness::run::nemesis::{Attempting, OnStart};
 use peer_report::facts::replay::Replay;

@@ -11,7 +11,7 @@ mod awaits;
 mod bundle;
 #[cfg(feature = "harness")]
 mod cli;
-pub mod declare;
+mod declare;
 mod ending;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod event;
