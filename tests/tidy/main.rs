@@ -69,3 +69,8 @@ fn published_crates_have_their_metadata() {
 fn dependencies_need_no_newer_rust() {
     package::rust_versions().none();
 }
+
+#[test]
+fn faults_and_junit_do_not_rebuild_the_runtime() {
+    package::rebuilt_for_features().none();
+}

@@ -1,5 +1,6 @@
 //! Rules about the packages: their versions, their metadata, their change log, and the Rust version of their dependencies.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -129,6 +130,30 @@ pub(crate) fn rust_versions() -> Violations {
         if number(wanted) > limit && listed.lines().any(|line| line.starts_with(&name)) {
             let remedy = "take an older version into Cargo.lock, or do without it";
             violations.add("Cargo.lock", 1, format_args!("{name} needs Rust {wanted}"), remedy);
+        }
+    }
+    violations
+}
+
+/// Finds the dependencies of `peer-runtime` whose features change with `faults` or `junit`. Cargo would build them again,
+/// and the runtime with them.
+pub(crate) fn rebuilt_for_features() -> Violations {
+    let mut violations = Violations::default();
+    let tree = |arguments: &[&str]| {
+        let all =
+            [&["tree", "--locked", "-e", "normal,build", "--prefix", "none", "-f", "{p}|{f}"], arguments].concat();
+        cargo(&all).unwrap_or_else(|error| panic!("{error}")).replace(" (*)", "")
+    };
+    let (runtime, default) = (tree(&["-p", "peer-runtime", "--features", "stacks"]), tree(&["-p", "peer"]));
+    for line in tree(&["-p", "peer", "--features", "faults,junit"]).lines().collect::<BTreeSet<_>>() {
+        let (package, features) = line.split_once('|').expect("the line has the format");
+        if runtime.contains(&format!("{package}|")) && !default.lines().any(|known| known == line) {
+            violations.add(
+                "Cargo.toml",
+                1,
+                format_args!("{package} gets the features {features}"),
+                "enable them always",
+            );
         }
     }
     violations
