@@ -219,6 +219,10 @@ fn flush() -> Result<(), String> {
 #[peer_test(nodes = 2)]
 #[ignore = "run by the tests of this file"]
 async fn unwrapped_error(nodes: Nodes) -> peer::Result {
+    // A tool that has finished is blamed only if nothing else may explain the failure.
+    let tool = ct_peer!({ program: "true" }).await?;
+    let process = format!("/proc/{}", tool.os_pid().unwrap_or_default());
+    eventually(Duration::from_secs(30), async || !std::path::Path::new(&process).exists()).await?;
     nodes[0].call(flush, ()).await?.unwrap_err();
     nodes[1].call(put, ()).await?.unwrap();
     Ok(())
