@@ -219,9 +219,11 @@ fn flush() -> Result<(), String> {
 #[peer_test(nodes = 2)]
 #[ignore = "run by the tests of this file"]
 async fn unwrapped_error(nodes: Nodes) -> peer::Result {
-    // A tool that has finished is blamed only if nothing else may explain the failure.
-    let tool = ct_peer!({ program: "true" }).await?;
-    let process = format!("/proc/{}", tool.os_pid().unwrap_or_default());
+    // A peer that has exited with status 0 is blamed only if nothing else may explain the failure.
+    let script = ("sh", ["-c", "echo up; cat"]);
+    let finishing = ct_peer!({ program: script, ready: Ready::Line("up"), input: Input::Fed }).await?;
+    let process = format!("/proc/{}", finishing.os_pid().unwrap());
+    finishing.end_input()?;
     eventually(Duration::from_secs(30), async || !std::path::Path::new(&process).exists()).await?;
     nodes[0].call(flush, ()).await?.unwrap_err();
     nodes[1].call(put, ()).await?.unwrap();

@@ -55,7 +55,7 @@ pub struct Exit {
     pub location: Option<Location>,
     /// How long before the test's failure the peer exited.
     pub before: Duration,
-    /// Whether the peer crashed. If false, the peer is a short-lived tool that exited after finishing its work.
+    /// Whether the peer crashed. If false, it exited with status 0.
     pub is_crash: bool,
     /// Whether a panic could have caused this exit. A panic makes a process exit or abort. So this is false if a signal
     /// other than SIGABRT killed the process.

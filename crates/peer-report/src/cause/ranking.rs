@@ -39,7 +39,7 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
     if proofs.is_empty() && !has_request && !symptom.is_returned {
-        // A linked peer that exited without crashing may be a tool that has finished its work. Blame it only if nothing
+        // A linked peer that exited without crashing may have finished its work. Blame it only if nothing
         // else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));
     }
