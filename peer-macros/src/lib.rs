@@ -11,6 +11,7 @@ mod ct_peer;
 mod errors;
 mod function;
 mod hook;
+mod own_prints;
 mod path;
 mod peer_group;
 mod peer_test;

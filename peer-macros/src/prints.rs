@@ -3,12 +3,10 @@
 //!
 //! Only the arguments change. The user's macro still prints, so libtest captures the same text, and lints see the same call.
 
-use std::path::PathBuf;
-
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use quote::quote;
 
-use crate::path;
+use crate::{own_prints, path};
 
 /// The name of each print macro, and the suffix that it appends to its text.
 const MACROS: [(&str, &str); 4] = [("print", ""), ("println", "\n"), ("eprint", ""), ("eprintln", "\n")];
@@ -20,49 +18,8 @@ const KEYWORDS: [&str; 6] = ["if", "while", "match", "return", "break", "in"];
 /// Returns `body` with the arguments of each print macro wrapped, so that the printed text is recorded.
 pub(crate) fn recorded(body: &TokenStream) -> TokenStream {
     // Most tests print nothing, and a substring search is much faster than walking the token tree.
-    let prints = body.to_string().contains("print") && !enclosing_files().any(may_have_own_macro);
+    let prints = body.to_string().contains("print") && !own_prints::may_exist();
     prints.then(|| wrapped(body.clone())).flatten().unwrap_or_else(|| body.clone())
-}
-
-/// The file of the test, the files of the modules around it, and the root of the crate. A user's macro nearly always comes
-/// into scope through one of these.
-fn enclosing_files() -> impl Iterator<Item = TokenStream> {
-    let own = proc_macro::is_available().then(|| proc_macro::Span::call_site().local_file()).flatten();
-    let folders = own.iter().flat_map(|file| file.ancestors().skip(1));
-    let mut files: Vec<_> = folders.flat_map(|folder| [folder.with_extension("rs"), folder.join("mod.rs")]).collect();
-    let root =
-        std::env::args_os().map(PathBuf::from).filter(|argument| argument.extension().is_some_and(|it| it == "rs"));
-    files.extend(root.chain(own));
-    files.into_iter().filter_map(|path| std::fs::read_to_string(path).ok()?.parse().ok())
-}
-
-/// Whether the file defines or imports its own macro under the name of a print macro, or imports macros without naming them.
-/// Such a macro may expect different arguments.
-fn may_have_own_macro(file: TokenStream) -> bool {
-    let mut all = Vec::new();
-    add_words(file, &mut all);
-    let is_name = |word: &String| MACROS.iter().any(|(name, _)| word == name);
-    let imports = |item: &[String]| {
-        let paths = item.iter().rposition(|word| word == "use").map_or(&[][..], |at| &item[at..]);
-        let is_of_std = paths.iter().skip(1).find(|word| *word != ":").is_some_and(|first| first == "std");
-        (1..paths.len()).any(|at| {
-            let is_last = paths.get(at + 1).is_none_or(|next| next == ",");
-            is_name(&paths[at]) && is_last && (!is_of_std || paths[at - 1] == "as")
-        })
-    };
-    all.iter().any(|word| word == "macro_use")
-        || all.windows(3).any(|words| words[0] == "macro_rules" && is_name(&words[2]))
-        || all.split(|it| it == ";").any(imports)
-}
-
-/// Appends the text of every token to `all`. Groups are flattened, and their delimiters are omitted.
-fn add_words(tokens: TokenStream, all: &mut Vec<String>) {
-    for token in tokens {
-        match token {
-            TokenTree::Group(group) => add_words(group.stream(), all),
-            token => all.push(token.to_string()),
-        }
-    }
 }
 
 /// Wraps the arguments of the print macros in `tokens`. Returns `None` if nothing changes, so that unchanged groups
@@ -137,16 +94,6 @@ mod tests {
             }) {}
         });
         assert_eq!(calls(&body), 3);
-    }
-
-    #[test]
-    fn a_file_may_have_its_own_macro() {
-        let has = |source: &str| may_have_own_macro(source.parse().unwrap());
-        assert!(has("macro_rules! println { ($a:expr) => {} }") && has("use log::{info as eprint, warn};"));
-        assert!(has("#[macro_use] mod support;") && has("#[cfg_attr(test, macro_use)] extern crate say;"));
-        assert!(has("fn f() { use a::print; }") && has("use std::format as println;"));
-        assert!(!has("macro_rules! say { () => { println!() } }") && !has("use std::{println, print as info};"));
-        assert!(!has("use crate::print::table; // use a::println;") && !has("let s = \"we use print\";"));
     }
 
     #[test]

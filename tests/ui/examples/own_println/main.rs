@@ -1,0 +1,14 @@
+//! A `println!` that takes one argument, and that the test reaches through each way in which a file can name another.
+
+use peer::prelude::*;
+
+mod support {
+    mod output;
+}
+
+#[peer_test]
+async fn its_arguments_stay_as_they_are() {
+    assert_eq!(println!("{a"), 2);
+}
+
+fn main() {}

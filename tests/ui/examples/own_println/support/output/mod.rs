@@ -1,0 +1,4 @@
+//! Names a file by its path.
+
+#[path = "../../shared/macros.rs"]
+mod macros;
