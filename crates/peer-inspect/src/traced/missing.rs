@@ -3,13 +3,24 @@
 use std::collections::HashMap;
 
 use peer_base::diag::hang::Missing;
+use peer_base::util::sort;
 
 use super::actor::{Actor, Resource, Spawned};
 use super::graph::NodeState;
 
+/// A node, and how many threads and tasks of each kind it has.
+type Sibling<'a> = (NodeState<'a>, &'a Spawned);
+
+/// Returns what is missing in each of these groups of nodes, in an order that is the same in every run.
+pub(super) fn of<'a>(groups: impl Iterator<Item = &'a [Sibling<'a>]>) -> Vec<Missing> {
+    let mut all: Vec<_> = groups.flat_map(among).collect();
+    sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
+    all
+}
+
 /// Returns the kinds of threads and tasks that are missing from a node. A kind is missing if all other nodes have the
 /// same count of it, and this node has fewer. At least three nodes are needed to tell which node is unusual.
-pub(super) fn of(siblings: &[(NodeState<'_>, &Spawned)]) -> Vec<Missing> {
+fn among(siblings: &[Sibling<'_>]) -> Vec<Missing> {
     let mut all = Vec::new();
     for (at, (node, own)) in siblings.iter().enumerate().filter(|_| siblings.len() > 2) {
         let others: Vec<_> = siblings.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, it)| it).collect();
@@ -59,17 +70,18 @@ mod tests {
     /// Returns the counts of each missing kind of task, given the kinds that each node has spawned.
     fn missing(nodes: &[&[u64]]) -> Vec<[usize; 2]> {
         let (id, sockets) = (NodeId::named("a"), Sockets::default());
-        let frames = || [StackFrame::at("kv::flush".into(), Location::parse("src/kv.rs:1").unwrap(), "")].into();
+        let place = |kind: u64| Location::parse(&format!("src/kv.rs:{kind}")).unwrap();
+        let frames = |kind| [StackFrame::at("kv::flush".into(), place(kind), "")].into();
         let node = |all: &&[u64]| {
             let actors: Vec<_> =
-                all.iter().map(|it| Actor { spawned: *it, frames: frames(), ..Actor::default() }).collect();
+                all.iter().map(|it| Actor { spawned: *it, frames: frames(*it), ..Actor::default() }).collect();
             let counts: Spawned = all.iter().map(|it| (*it, all.iter().filter(|other| *other == it).count())).collect();
             (actors, counts)
         };
         let nodes: Vec<_> = nodes.iter().map(node).collect();
         let states: Vec<_> =
             nodes.iter().map(|(actors, counts)| (NodeState { id: &id, actors, sockets: &sockets }, counts)).collect();
-        of(&states).iter().map(|missing| missing.counts).collect()
+        of([&states[..]].into_iter()).iter().map(|missing| missing.counts).collect()
     }
 
     #[test]
@@ -78,6 +90,12 @@ mod tests {
         let actors = [Actor { spawned: 7, ..Actor::default() }, holder];
         let node = NodeState { id: &NodeId::named("a"), actors: &actors, sockets: &Sockets::default() };
         assert_eq!(background(&node).into_keys().collect::<Vec<_>>(), [7]);
+    }
+
+    #[test]
+    fn missing_tasks_are_listed_in_the_order_of_their_lines() {
+        let all: Vec<u64> = (1..=9).flat_map(|kind| vec![kind; kind as usize]).collect();
+        assert_eq!(missing(&[&all, &[], &all]), (1..=9).map(|count| [0, count]).collect::<Vec<_>>());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::hang::{Activity, Hang, Missing};
 use peer_base::diag::node_id::NodeId;
-use peer_base::util::{sort, timeouts};
+use peer_base::util::timeouts;
 
 use super::connections::Tracked;
 use super::findings::Findings;
@@ -129,9 +129,7 @@ impl Sampled {
                 executables.entry(&node.sample.executable.0).or_default().push((*state, &inspection.spawned));
             }
         }
-        let mut all: Vec<_> = executables.values().flat_map(|siblings| missing::of(siblings)).collect();
-        sort::by_key(&mut all, |it| (it.node.clone(), it.example.clone()));
-        all
+        missing::of(executables.values().map(Vec::as_slice))
     }
 }
 
