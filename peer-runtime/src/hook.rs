@@ -75,6 +75,6 @@ impl Extension for Runtime {
     /// Unlike the standard library, this reads only the debug information that the captured frames need.
     fn capture_stack(&self) -> CapturedStack {
         let stack = peer_inspect::OwnStack::take();
-        Box::new(move || stack.path())
+        Box::new(move || stack.trace())
     }
 }

@@ -4,6 +4,7 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use peer_base::diag::trace::Trace;
 use peer_node::node::awaits::poll_again;
 use tokio::sync::Notify;
 
@@ -11,7 +12,7 @@ use tokio::sync::Notify;
 pub(crate) async fn observed<T>(
     mut future: Pin<Box<dyn Future<Output = T>>>,
     look: &Notify,
-    say: impl Fn(Option<String>),
+    say: impl Fn(Option<Trace>),
 ) -> T {
     loop {
         tokio::select! {
@@ -20,7 +21,7 @@ pub(crate) async fn observed<T>(
         }
         let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
         let (polled, clones) = poll_fn(again).await;
-        say(clones.path());
+        say(clones.trace());
         if let Poll::Ready(result) = polled {
             return result;
         }

@@ -13,7 +13,7 @@ mod status;
 mod synchronous;
 mod test;
 
-pub(crate) use body::BodyError;
+pub(crate) use body::{BodyError, Content};
 pub use body::{BodyFuture, outcome, run};
 pub use fixture::Kind;
 pub(crate) use fixture::{Fixtures, Value};

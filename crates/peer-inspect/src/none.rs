@@ -80,7 +80,7 @@ impl OwnStack {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn path(self) -> Option<String> {
+    pub fn trace(self) -> Option<Trace> {
         None
     }
 }
@@ -112,7 +112,7 @@ impl OwnThread {
     }
 
     /// Returns `None`, because the source location is unknown.
-    pub fn path(self) -> Option<String> {
+    pub fn trace(self) -> Option<Trace> {
         None
     }
 }

@@ -165,9 +165,9 @@ impl OwnStack {
         Self(os::copy_own_stack())
     }
 
-    /// Describes the source location of the user code in this stack, and its callers.
-    pub fn path(self) -> Option<String> {
-        place::path(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
+    /// Returns the frames of user code in this stack.
+    pub fn trace(self) -> Option<Trace> {
+        place::trace(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
     }
 }
 
@@ -181,9 +181,9 @@ impl OwnThread {
         Self(os::thread_id())
     }
 
-    /// Describes the current source location of the user code in this thread, and its callers.
-    pub fn path(self) -> Option<String> {
-        place::path(&frames(
+    /// Returns the current frames of user code in this thread.
+    pub fn trace(self) -> Option<Trace> {
+        place::trace(&frames(
             Lines::OfUser,
             &Sample::copied(std::process::id(), vec![os::copy_stack(self.0, Deadline::after(STOPPED))?]).ok()?,
         )?)

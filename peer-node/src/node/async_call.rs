@@ -82,7 +82,7 @@ impl AsyncCall {
         }
         // Release the lock first: resolving function names is slow, and the function may be woken meanwhile.
         drop(state);
-        clones.path()
+        clones.trace().map(|trace| trace.path())
     }
 }
 

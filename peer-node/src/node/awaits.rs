@@ -5,6 +5,7 @@
 
 use std::task::{Context, Poll, Waker};
 
+use peer_base::diag::trace::Trace;
 use peer_base::os;
 use peer_base::util::mutex::Mutex;
 
@@ -17,10 +18,9 @@ pub struct Clones(Vec<CapturedStack>);
 const KEPT: usize = 32;
 
 impl Clones {
-    /// Describes where the future waits, including the callers. For a `join!` or a `select!`, describes the first
-    /// branch that waits.
-    pub fn path(self) -> Option<String> {
-        self.0.into_iter().find_map(|path| path())
+    /// Returns where the future waits. For a `join!` or a `select!`, that is the first branch that waits.
+    pub fn trace(self) -> Option<Trace> {
+        self.0.into_iter().find_map(|trace| trace())
     }
 }
 

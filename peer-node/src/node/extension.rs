@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use peer_base::diag::trace::Trace;
 use peer_base::diag::{backtrace, place};
 use peer_base::os::Start;
 
@@ -21,7 +22,7 @@ pub const NOTE: &str = "[peer] ";
 
 /// A closure that owns a captured stack. Calling the closure looks up the source locations of the user's frames, which
 /// is slow.
-pub type CapturedStack = Box<dyn FnOnce() -> Option<String> + Send>;
+pub type CapturedStack = Box<dyn FnOnce() -> Option<Trace> + Send>;
 
 /// Holds the extension, if this executable links one.
 #[linkme::distributed_slice]
@@ -68,7 +69,7 @@ pub trait Extension: Sync {
     /// Captures the stack of the calling thread.
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
-        Box::new(move || place::path(&backtrace::parse(&captured.to_string(), "")))
+        Box::new(move || place::trace(&backtrace::parse(&captured.to_string(), "")))
     }
 }
 

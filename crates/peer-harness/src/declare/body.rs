@@ -12,22 +12,20 @@ use peer_node::diag::failure::{self, Failure};
 
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]
-pub enum BodyError {
-    /// A [`Failure`], which records the line of its `?`.
-    Failed {
-        /// The error and its causes.
-        text: String,
-        /// The error itself, if it is an error of this crate.
-        error: Option<Error>,
-        /// The `?`.
-        location: Location,
-        /// When the `?` returned the error.
-        at: SystemTime,
-    },
-    /// A `peer::Error` that the body returned directly. Unlike a `Failure`, it does not record the location of a `?`.
-    Error(Error),
-    /// The `Debug` text of any other error, and the time at which the body returned the error.
-    Other(String, SystemTime),
+pub struct BodyError {
+    pub(crate) content: Content,
+    /// The `?` that returned the error. Only a [`Failure`] records it.
+    pub(crate) location: Option<Location>,
+    /// When the error was returned. A bare `peer::Error` has no time.
+    pub(crate) at: Option<SystemTime>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) enum Content {
+    /// An error of this library. It is not formatted yet, since its text may need a backtrace from a node.
+    Own(Error),
+    /// The text of any other error, with its causes.
+    Text(String),
 }
 
 /// The result of a body that did not panic.
@@ -69,24 +67,22 @@ impl BodyError {
         // take a second to resolve its backtrace.
         failure::met();
         let at = SystemTime::now();
-        any.downcast_ref::<Error>().cloned().map_or_else(|| Self::Other(format!("{error:?}"), at), Self::Error)
-    }
-
-    pub(crate) fn of_failure(failure: &Failure) -> Self {
-        Self::Failed {
-            text: failure.to_string(),
-            error: failure.error().downcast_ref().cloned(),
-            location: failure.location().into(),
-            at: failure.at(),
+        match any.downcast_ref::<Error>() {
+            Some(own) => Self::of_own(own.clone()),
+            None => Self { content: Content::Text(format!("{error:?}")), location: None, at: Some(at) },
         }
     }
 
-    /// Returns the underlying `peer::Error`, if there is one.
-    pub(crate) fn error(&self) -> Option<&Error> {
-        match self {
-            Self::Failed { error, .. } => error.as_ref(),
-            Self::Error(error) => Some(error),
-            Self::Other(..) => None,
+    pub(crate) fn of_own(error: Error) -> Self {
+        Self { content: Content::Own(error), location: None, at: None }
+    }
+
+    pub(crate) fn of_failure(failure: &Failure) -> Self {
+        let own = failure.error().downcast_ref().cloned();
+        Self {
+            content: own.map_or_else(|| Content::Text(failure.to_string()), Content::Own),
+            location: Some(failure.location().into()),
+            at: Some(failure.at()),
         }
     }
 }

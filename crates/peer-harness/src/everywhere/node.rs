@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
 
 use peer_base::diag::location::Location;
+use peer_base::diag::trace::Trace;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::PLACE;
@@ -21,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, oneshot};
 
 use crate::awaits;
-use crate::declare::{Body, BodyError, BodyFuture, Inputs, Rank, TESTS, Test, drive};
+use crate::declare::{Body, BodyError, BodyFuture, Content, Inputs, Rank, TESTS, Test, drive};
 
 type RankBody = fn(&Inputs) -> BodyFuture<'_>;
 
@@ -132,17 +133,18 @@ fn failed(text: String) -> RankError {
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
 /// calling thread. Returns the arguments for [`awaits::observed`].
-fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<String>) + use<>) {
+fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<Trace>) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
     let (say, said) = mpsc::channel();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
         // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask the body's future
         // at which `await` it is suspended.
-        thread.path().or_else(|| {
+        let trace = thread.trace().or_else(|| {
             asked.notify_one();
             said.lock().recv_timeout(PLACE).ok()?
-        })
+        });
+        trace.map(|trace| trace.path())
     };
     // `RANK` is still unset, because a node runs only one rank of one test.
     let _ = node::RANK.set((test.whole_path(), Box::new(place)));
@@ -182,11 +184,9 @@ pub(super) enum RankError {
 }
 
 fn returned(error: BodyError) -> RankError {
-    let infrastructure = error.error().is_some_and(peer_node::Error::is_infrastructure);
-    let (text, place, at) = match error {
-        BodyError::Failed { text, location, at, .. } => (text, Some(location), at),
-        BodyError::Error(error) => (error.to_string(), None, SystemTime::now()),
-        BodyError::Other(text, at) => (text, None, at),
+    let (text, infrastructure) = match error.content {
+        Content::Own(error) => (error.to_string(), error.is_infrastructure()),
+        Content::Text(text) => (text, false),
     };
-    RankError::Failed { text, place, infrastructure, at }
+    RankError::Failed { text, place: error.location, infrastructure, at: error.at.unwrap_or_else(SystemTime::now) }
 }

@@ -11,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use peer_base::diag::location::Location;
+use peer_base::diag::trace::Trace;
 use peer_base::util::timeouts::{self, BLOCKED_INTERRUPTED, Deadline, PLACE};
 use peer_base::util::{setting, threads};
 use peer_inspect::OwnThread;
@@ -64,7 +65,7 @@ enum WorkerEvent {
     /// The worker thread has dropped its runtime and is exiting.
     Released,
     /// The source location at which the latest job is waiting.
-    Place(Option<String>),
+    Place(Option<Trace>),
 }
 
 struct Task {
@@ -229,7 +230,7 @@ impl Worker {
         // would then be missing from the snapshot.
         let (result, peers) = ended.unwrap_or_else(|problem| {
             let place = if peer_inspect::CAN_INSPECT && problem.is_timeout() {
-                self.place().map(Place::of_reply)
+                self.place().as_ref().map(Place::of)
             } else {
                 None
             };
@@ -251,8 +252,8 @@ impl Worker {
     }
 
     /// Returns the current source location of the latest job, whether it is blocking its thread or waiting in a future.
-    fn place(&mut self) -> Option<String> {
-        if let Some(place) = self.thread.get().and_then(|thread| thread.path()) {
+    fn place(&mut self) -> Option<Trace> {
+        if let Some(place) = self.thread.get().and_then(|thread| thread.trace()) {
             return Some(place);
         }
         self.look.notify_one();
