@@ -38,7 +38,8 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
         path => !matches!(path, Finding::Test(_)),
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
-    if proofs.is_empty() && !has_request && !symptom.is_returned {
+    let may_be_returned = symptom.is_returned && !symptom.is_lost_connection;
+    if proofs.is_empty() && !has_request && !may_be_returned {
         // A linked peer that exited without crashing may have finished its work. Blame it only if nothing
         // else explains the failure.
         proofs.extend(finished.map(|exit| of_exit(evidence, exit)));

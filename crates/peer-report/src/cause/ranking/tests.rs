@@ -108,6 +108,15 @@ fn a_test_that_polls_waits_for_no_request() {
 }
 
 #[test]
+fn an_earlier_err_does_not_hide_the_exit_behind_a_lost_connection() {
+    let mut evidence = Evidence { exits: vec![Exit { is_crash: false, ..crash("b", 80) }], ..Evidence::default() };
+    evidence.symptom.is_returned = true;
+    assert_eq!(head(&evidence), None);
+    evidence.symptom.is_lost_connection = true;
+    assert_eq!(head(&evidence), Some((Class::Proof, 80)));
+}
+
+#[test]
 fn an_open_request_does_not_hide_where_the_test_waits() {
     let paths = rank(&Evidence { place: Some(Place::of_reply("at t.rs:3".into())), ..time_out(long_poll()) })
         .cause
