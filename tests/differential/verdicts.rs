@@ -161,6 +161,21 @@ fn a_crash_has_its_line_after_children_and_handled_faults() {
 }
 
 #[peer_test]
+#[ignore = "run by `a_tool_that_exits_with_the_status_of_a_crash_has_its_line`"]
+async fn reads_a_tool() -> peer::Result {
+    let tool = ct_peer!(StartOptions::new().program(crate::subject()).args(["handle exit", "fault 1"])).await?;
+    let process = format!("/proc/{}", tool.os_pid().unwrap_or_default());
+    eventually(DEADLINE, || async { !std::fs::exists(&process).unwrap() }).await?;
+    tool.all_output();
+    Ok(())
+}
+
+#[test]
+fn a_tool_that_exits_with_the_status_of_a_crash_has_its_line() {
+    run(driven!("reads_a_tool").env("PEER_DUMP_DIR", "")).failed().says(&["exit status 139", &line("fault 1")]);
+}
+
+#[peer_test]
 #[ignore = "run by `a_failed_test_names_the_switch_if_tracing_made_a_difference`"]
 async fn fails_beside_a_program() -> peer::Result {
     let program = ct_peer!(performing(&[variable("STEPS"), "idle hang".to_owned()])).await?;

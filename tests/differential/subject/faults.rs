@@ -26,6 +26,7 @@ pub(crate) fn handle(how: &str, flags: &[&str]) {
         "spin" => spin,
         "deep" => hang_deep,
         "abort" => abort,
+        "exit" => exit_as_a_shell,
         "delegate" => {
             std::thread::spawn(|| {
                 while !IS_DELEGATED.load(Relaxed) {
@@ -152,6 +153,10 @@ extern "C" fn spin(_: c_int) {
 extern "C" fn abort(_: c_int) {
     unsafe { libc::signal(libc::SIGABRT, libc::SIG_DFL) };
     std::process::abort();
+}
+
+extern "C" fn exit_as_a_shell(signal: c_int) {
+    unsafe { libc::_exit(128 + signal) }
 }
 
 extern "C" fn delegate(_: c_int) {
