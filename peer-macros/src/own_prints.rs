@@ -3,8 +3,9 @@
 //! A procedural macro cannot resolve names, so this module reads the source files of the crate.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::fs;
+use std::path::PathBuf;
+use std::sync::OnceLock;
 
 use proc_macro2::{TokenStream, TokenTree};
 
@@ -12,44 +13,51 @@ const NAMES: [&str; 4] = ["print", "println", "eprint", "eprintln"];
 
 /// Whether any file of the crate may define or import such a macro.
 pub(crate) fn may_exist() -> bool {
-    // The files that have none, so that the tests of a crate share one search.
-    static CLEAN: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
+    static IN_CRATE: OnceLock<bool> = OnceLock::new();
+    let root = || std::env::args_os().map(PathBuf::from).filter(|it| it.extension().is_some_and(|it| it == "rs"));
+    // The search from the root misses a module that a macro declares, and an editor passes no root.
     let own = proc_macro::is_available().then(|| proc_macro::Span::call_site().local_file()).flatten();
-    let root = std::env::args_os().map(PathBuf::from).filter(|it| it.extension().is_some_and(|it| it == "rs"));
-    let mut clean = CLEAN.lock().unwrap_or_else(PoisonError::into_inner);
-    let (mut files, mut seen) = (root.chain(own).collect::<Vec<_>>(), BTreeSet::new());
+    *IN_CRATE.get_or_init(|| is_in_modules(root().collect()))
+        || own.and_then(|file| fs::read_to_string(file).ok()).is_some_and(|source| is_in(&source))
+}
+
+/// Searches these files and the modules below them.
+fn is_in_modules(mut files: Vec<PathBuf>) -> bool {
+    let mut seen = BTreeSet::new();
     while let Some(file) = files.pop() {
-        let is_new = file.canonicalize().is_ok_and(|real| !clean.contains(&real) && seen.insert(real));
-        let Some(source) = is_new.then(|| std::fs::read_to_string(&file).ok()).flatten() else { continue };
+        let is_new = file.canonicalize().is_ok_and(|real| seen.insert(real));
+        let Some(source) = is_new.then(|| fs::read_to_string(&file).ok()).flatten() else { continue };
         if is_in(&source) {
             return true;
         }
-        files.extend(named_by(&file, &source));
+        // Any module may be an inline one, whose folder has the files of later modules.
+        let mut folders = BTreeSet::from([file.with_file_name(""), file.with_extension("")]);
+        for name in source.lines().flat_map(modules) {
+            for path in folders.iter().map(|folder| folder.join(name)).collect::<Vec<_>>() {
+                files.extend([path.with_extension("rs"), path.join("mod.rs"), path.clone()]);
+                folders.extend(path.canonicalize().ok().filter(|it| it.is_dir()));
+            }
+        }
     }
-    clean.append(&mut seen);
     false
 }
 
-/// The paths that `mod` and `#[path]` in `file` may mean. Most of them do not exist.
-fn named_by(file: &Path, source: &str) -> Vec<PathBuf> {
-    let mut folders = vec![file.with_file_name(""), file.with_extension("")];
-    let mut files = Vec::new();
-    for line in source.lines().filter(|line| line.contains("mod ") || line.contains(".rs\"")) {
-        let mut names: Vec<_> = line.split('"').filter(|text| text.ends_with(".rs")).map(str::to_owned).collect();
-        for rest in line.split("mod ").skip(1) {
-            let name = rest.split([';', '{']).next().unwrap_or(rest).trim();
-            names.extend([format!("{name}.rs"), format!("{name}/mod.rs")]);
-            if rest.contains('{') {
-                let inline: Vec<_> = folders.iter().map(|it| it.join(name)).filter(|it| it.is_dir()).collect();
-                folders.extend(inline);
-            }
-        }
-        files.extend(folders.iter().flat_map(|folder| names.iter().map(|name| folder.join(name))));
+/// The names of the modules that `line` declares, and the value of its `#[path]`.
+fn modules(line: &str) -> Vec<&str> {
+    let code = line.trim_start();
+    if !code.starts_with(['#', 'm', 'p']) {
+        return Vec::new();
     }
-    files
+    let words: Vec<_> = code.split([' ', ';', '{', '[', ']', '=', ',', ')']).filter(|it| !it.is_empty()).collect();
+    let declared = words.windows(2).filter_map(|pair| match pair {
+        ["mod", name] => Some(name.trim_start_matches("r#")),
+        ["path", value] if code.starts_with('#') => value.split('"').nth(1),
+        _ => None,
+    });
+    declared.collect()
 }
 
-/// Whether `source` defines or imports such a macro, or imports all macros of another crate.
+/// Whether `source` defines or imports such a macro, or imports macros without naming them.
 fn is_in(source: &str) -> bool {
     // Tokens are slow to make, and most files name a print macro only to call it.
     let is_no_call = |rest: &str| !rest.trim_start_matches("ln").starts_with(|c: char| c == '!' || c.is_alphanumeric());
@@ -61,15 +69,11 @@ fn is_in(source: &str) -> bool {
     let is_name = |word: &String| NAMES.contains(&word.as_str());
     let imports = |item: &[String]| {
         let paths = item.iter().rposition(|word| word == "use").map_or(&[][..], |at| &item[at..]);
-        let is_of_std = paths.iter().skip(1).find(|word| *word != ":").is_some_and(|first| first == "std");
-        (1..paths.len()).any(|at| {
-            let is_last = paths.get(at + 1).is_none_or(|next| next == ",");
-            is_name(&paths[at]) && is_last && (!is_of_std || paths[at - 1] == "as")
-        })
+        paths.split(|word| word == ",").any(|path| path.last().is_some_and(is_name))
     };
-    let imports_all = |item: &[String]| ["macro_use", "extern"].iter().all(|word| item.iter().any(|it| it == word));
-    all.windows(3).any(|words| words[0] == "macro_rules" && is_name(&words[2]))
-        || all.split(|it| it == ";").any(|item| imports(item) || imports_all(item))
+    all.iter().any(|word| word == "macro_use")
+        || all.windows(3).any(|words| words[0] == "macro_rules" && is_name(&words[2]))
+        || all.split(|it| it == ";").any(imports)
 }
 
 /// Appends the text of every token to `all`. Groups are flattened, and their delimiters are omitted.
@@ -89,9 +93,18 @@ mod tests {
     #[test]
     fn a_file_may_have_its_own_macro() {
         assert!(is_in("macro_rules! println { ($a:expr) => {} }") && is_in("use log::{info as eprint, warn};"));
-        assert!(is_in("#[cfg_attr(test, macro_use)] extern crate say;") && !is_in("#[macro_use] mod support;"));
-        assert!(is_in("fn f() { use a::print; }") && is_in("use std::format as println;"));
-        assert!(!is_in("macro_rules! say { () => { println!() } }") && !is_in("use std::{println, print as info};"));
+        assert!(is_in("#[macro_use] mod support;") && is_in("#[cfg_attr(test, macro_use)] extern crate say;"));
+        assert!(is_in("fn f() { use a::print; }") && is_in("use {std::io, say::println};"));
+        assert!(!is_in("macro_rules! say { () => { println!() } }") && !is_in("use std::print as info;"));
         assert!(!is_in("use crate::print::table; // use a::println;") && !is_in("let s = \"we use print\";"));
+    }
+
+    #[test]
+    fn only_declarations_name_modules() {
+        assert_eq!(modules("    pub(crate) mod a { mod r#async; }"), ["a", "async"]);
+        assert_eq!(modules("#[cfg_attr(unix, path = \"../os.in\")] mod os;"), ["../os.in", "os"]);
+        for line in ["// mod old;", "pub struct Chmod {", "path = \"a.rs\";", "include_str!(\"old.rs\")"] {
+            assert!(modules(line).is_empty(), "{line}");
+        }
     }
 }

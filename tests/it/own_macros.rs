@@ -7,7 +7,9 @@ use peer::prelude::*;
 
 #[peer_test]
 async fn a_println_from_another_file_gets_its_own_arguments() {
-    assert_eq!(println!("{a"), 2);
+    // A call inside another macro is never rewritten, so it would test nothing.
+    let length = println!("{a");
+    assert_eq!(length, 2);
 }
 
 /// Nor do internal items take names that a user's code may have.

@@ -8,7 +8,9 @@ mod support {
 
 #[peer_test]
 async fn its_arguments_stay_as_they_are() {
-    assert_eq!(println!("{a"), 2);
+    // A call inside another macro is never rewritten, so it would test nothing.
+    let length = println!("{a");
+    assert_eq!(length, 2);
 }
 
 fn main() {}
