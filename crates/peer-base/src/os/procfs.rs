@@ -5,6 +5,7 @@
 
 mod fields;
 mod maps;
+mod run_state;
 mod stat;
 mod tcp;
 
@@ -15,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 pub use fields::Fields;
 pub use maps::{Mapping, mappings};
+pub use run_state::RunState;
 pub use stat::Stat;
 pub use tcp::{TcpRow, TcpState};
 
@@ -198,7 +200,7 @@ mod tests {
         let read = || {
             rustix::thread::set_name(c"\xff) Z\nState: Z").unwrap();
             let (stat, status) = (Proc::OwnThread.stat().unwrap(), Proc::OwnThread.status().unwrap());
-            assert_eq!([stat.state(), status.state()], [Some(b'R'); 2]);
+            assert_eq!([stat.state(), status.state()], [Some(RunState::Runnable); 2]);
             assert_eq!(stat.number(Stat::PARENT), Some(std::os::unix::process::parent_id().into()));
         };
         std::thread::spawn(read).join().unwrap();

@@ -80,7 +80,7 @@ impl Search {
             unclear.iter().any(|tid| has_entered(tid) && ThreadStatus::read(*tid).is_some_and(may_be_inside));
         // Ignore a thread that could not stop because it is waiting for disk I/O. Its stack was already read while it
         // was blocked. It may stay blocked for as long as the test delays its disk sync.
-        let is_starved = |tid: &u32| RunState::of(*tid).is_some_and(|state| state != RunState::Uninterruptible);
+        let is_starved = |tid: &u32| os::run_state(*tid).is_some_and(|state| state != RunState::Uninterruptible);
         let is_missed = is_missed || halt.iter().flat_map(|halt| &halt.late).any(is_starved);
         if is_missed { InHandler::Unknown } else { InHandler::No }
     }

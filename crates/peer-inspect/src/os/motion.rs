@@ -8,10 +8,10 @@ use std::collections::HashMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use peer_base::os::procfs::Proc;
+use peer_base::os::procfs::{Proc, RunState};
 use peer_base::util::mutex::Mutex;
 
-use super::thread::{RunState, ThreadStatus};
+use super::thread::{ThreadStatus, run_state};
 
 /// The CPU time that a thread must use before it counts as spinning.
 const SPIN: Duration = Duration::from_millis(25);
@@ -64,7 +64,7 @@ impl Counters {
         // The order matters. If the first reading includes a stop, then either the second one shows that the stop
         // lasts, or `CAUSED` includes it, too.
         let all = ThreadStatus::read(tid)?.waits()?.cast_signed();
-        let state = RunState::of(tid)?;
+        let state = run_state(tid)?;
         let caused = CAUSED.lock().get(&tid).copied().unwrap_or_default() + i64::from(state == RunState::Traced);
         let schedule = Proc::Task(tid, tid).text("schedstat").unwrap_or_default();
         let nanos = schedule.split(' ').next().and_then(|time| time.parse().ok()).filter(|time| *time > 0);

@@ -1,48 +1,16 @@
 //! Reads the state of another process's thread without stopping the thread.
 
 use libc::c_int;
-use peer_base::os::procfs::{Fields, Proc};
+use peer_base::os::procfs::{Fields, Proc, RunState};
 
 use crate::os::crash_notice::FrameRegisters;
 
 /// The signals whose default action is to do nothing.
 const IGNORED_BY_DEFAULT: [c_int; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
 
-/// The scheduling state of a thread.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum RunState {
-    /// The thread runs, or waits for a processor.
-    Runnable,
-    /// The thread is blocked in a system call that a signal can interrupt.
-    Sleeping,
-    /// The thread is in an uninterruptible wait in the kernel, such as for disk I/O.
-    Uninterruptible,
-    /// The thread is stopped for its tracer. That hides whether it was asleep.
-    Traced,
-    /// A signal has stopped the untraced thread, or the thread has exited.
-    Inactive,
-}
-
-impl RunState {
-    /// Returns `None` if the thread has ended.
-    pub(crate) fn of(tid: u32) -> Option<Self> {
-        Proc::Task(tid, tid).stat().ok()?.state().map(Self::of_letter)
-    }
-
-    fn of_letter(letter: u8) -> Self {
-        match letter {
-            b'R' => Self::Runnable,
-            b'S' => Self::Sleeping,
-            b'D' => Self::Uninterruptible,
-            b't' => Self::Traced,
-            _ => Self::Inactive,
-        }
-    }
-
-    /// Whether the thread is known not to run until something wakes it.
-    pub(super) fn is_asleep(self) -> bool {
-        !matches!(self, Self::Runnable | Self::Traced)
-    }
+/// Returns `None` if the thread has ended.
+pub(crate) fn run_state(tid: u32) -> Option<RunState> {
+    Proc::Task(tid, tid).stat().ok()?.state()
 }
 
 /// The text of `/proc/TID/status`.
@@ -78,7 +46,7 @@ impl ThreadStatus {
     }
 
     pub(super) fn state(&self) -> Option<RunState> {
-        self.0.state().map(RunState::of_letter)
+        self.0.state()
     }
 
     /// Returns the thread's number of voluntary context switches, including those for a tracer.

@@ -13,7 +13,7 @@ use crate::os::crash_notice::CrashNotice;
 use crate::os::procfs::{self, Fields};
 use crate::os::stack_copy::{ProcessCopy, Registers, ThreadSample};
 use crate::os::tracer;
-use crate::os::{Counters, Proc, RunState, waiting_at};
+use crate::os::{Counters, Proc, RunState, run_state, waiting_at};
 
 /// The maximum number of bytes copied from one stack, and from all stacks of a process.
 const STACK: usize = 256 << 10;
@@ -99,7 +99,7 @@ impl Sample {
 
     /// Whether a signal such as SIGSTOP had stopped the process.
     pub(super) fn is_stopped(&self) -> bool {
-        self.was_stopped || self.status.state() == Some(b'T')
+        self.was_stopped || self.status.state() == Some(RunState::Stopped)
     }
 
     /// Returns whether the stack of the sample's first thread has overflowed.
@@ -114,7 +114,7 @@ impl Sample {
         // Read the process state first, before tracing stops the threads.
         let sample = Self::copied(pid, Vec::new())?;
         let tids: Vec<u32> = Proc::of(pid).threads().collect();
-        let is_awake = |tid: &u32| RunState::of(*tid).is_some_and(|state| state != RunState::Sleeping);
+        let is_awake = |tid: &u32| run_state(*tid).is_some_and(|state| state != RunState::Sleeping);
         let awake = tids.iter().copied().filter(is_awake).collect();
         let halt = tracer::halt(pid, &tids, STOPPED).ok_or(io::ErrorKind::TimedOut)?;
         if halt.threads.is_empty() && !sample.is_stopped() {
@@ -125,7 +125,7 @@ impl Sample {
         let mut threads: Vec<_> = halt.threads.iter().map(copy).collect();
         // A thread that waits for a disk does not stop, but its stack stands still.
         let unstopped = tids.iter().filter(|tid| halt.threads.iter().all(|(stopped, _)| stopped != *tid));
-        let blocked = unstopped.filter(|tid| RunState::of(**tid) == Some(RunState::Uninterruptible));
+        let blocked = unstopped.filter(|tid| run_state(**tid) == Some(RunState::Uninterruptible));
         threads.extend(blocked.filter_map(|tid| read_blocked(&memory, *tid, size)));
         let counters = tids.iter().filter_map(|tid| Some((*tid, Counters::of(*tid)?))).collect();
         drop(halt);

@@ -1,6 +1,6 @@
 //! The memory of this machine, and its core files.
 
-use crate::os::procfs::{self, Proc};
+use crate::os::procfs::{self, Proc, RunState};
 
 /// Returns how many bytes of memory are available to new processes.
 pub(crate) fn available_memory() -> Option<u64> {
@@ -32,5 +32,5 @@ pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     let status = Proc::Id(pid).status().unwrap_or_default();
     let pending = (status.signals("SigPnd") | status.signals("ShdPnd")) & !status.signals("SigBlk");
     crate::os::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
-        || is_traced && status.state() == Some(b't')
+        || is_traced && status.state() == Some(RunState::Traced)
 }

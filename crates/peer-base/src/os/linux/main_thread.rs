@@ -1,6 +1,6 @@
 //! Detects whether the main thread of this process has blocked since a given moment.
 
-use crate::os::procfs::{Proc, Stat};
+use crate::os::procfs::{Proc, RunState, Stat};
 
 /// A snapshot of the main thread's scheduling counters.
 #[derive(Debug)]
@@ -20,8 +20,7 @@ impl MainThread {
 
 #[derive(Clone, Copy, Debug)]
 struct Activity {
-    /// The thread's state letter, as `ps` shows it.
-    state: u8,
+    state: RunState,
     /// The number of voluntary context switches.
     switches: u64,
     /// The number of major page faults, which need a page that is not in memory.
@@ -42,27 +41,28 @@ impl Activity {
     /// asleep now therefore always counts as blocked.
     fn has_waited_since(self, before: Self) -> bool {
         // The kernel counts a page fault only after it completes, so add one for a thread that is waiting for the disk.
-        let faults = self.major_faults + u64::from(self.state == b'D');
-        self.state == b'S' || self.switches + before.major_faults > before.switches + faults
+        let faults = self.major_faults + u64::from(self.state == RunState::Uninterruptible);
+        self.state == RunState::Sleeping || self.switches + before.major_faults > before.switches + faults
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::RunState::{Runnable, Sleeping, Uninterruptible};
     use super::*;
 
     #[test]
     fn a_page_fault_is_not_a_wait() {
-        let before = Activity { state: b'R', switches: 10, major_faults: 4 };
+        let before = Activity { state: Runnable, switches: 10, major_faults: 4 };
         let has_waited =
             |state, switches, major_faults| Activity { state, switches, major_faults }.has_waited_since(before);
-        assert!(!has_waited(b'R', 10, 4));
-        assert!(!has_waited(b'R', 12, 6));
-        assert!(!has_waited(b'R', 10, 5));
-        assert!(has_waited(b'R', 11, 4));
-        assert!(has_waited(b'R', 13, 6));
-        assert!(has_waited(b'S', 11, 5));
-        assert!(!has_waited(b'D', 11, 4));
-        assert!(has_waited(b'D', 12, 4));
+        assert!(!has_waited(Runnable, 10, 4));
+        assert!(!has_waited(Runnable, 12, 6));
+        assert!(!has_waited(Runnable, 10, 5));
+        assert!(has_waited(Runnable, 11, 4));
+        assert!(has_waited(Runnable, 13, 6));
+        assert!(has_waited(Sleeping, 11, 5));
+        assert!(!has_waited(Uninterruptible, 11, 4));
+        assert!(has_waited(Uninterruptible, 12, 4));
     }
 }

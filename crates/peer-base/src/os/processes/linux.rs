@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use rustix::io::Errno;
 
-use crate::os::procfs::{self, Proc, Stat};
+use crate::os::procfs::{self, Proc, RunState, Stat};
 use crate::os::unix::valgrind;
 use crate::util::name;
 
@@ -21,8 +21,8 @@ pub struct Seen {
     pub parent: u32,
     pub group: u32,
     pub session: u32,
-    /// The state letter of the process's main thread.
-    state: u8,
+    /// The state of the process's main thread.
+    state: RunState,
     /// The number of threads that have not exited. The main thread is always counted.
     threads: u32,
     /// The start time of the process. Together with the pid, it identifies the process.
@@ -41,18 +41,18 @@ impl Seen {
     /// Whether the process is a zombie: it has exited, but its parent has not reaped it.
     pub fn has_ended(&self) -> bool {
         // Check the thread count too, since the main thread may exit before the other threads.
-        matches!(self.state, b'Z' | b'X') && self.threads <= 1
+        self.state == RunState::Ended && self.threads <= 1
     }
 
     /// Whether a signal has stopped the process.
     pub fn is_stopped(&self) -> bool {
-        self.state == b'T' && self.stands_still()
+        self.state == RunState::Stopped && self.stands_still()
     }
 
     /// Whether SIGSTOP has taken effect, meaning that no thread of the process runs. A thread in an uninterruptible
     /// wait counts as stopped, since it will stop before it returns to user space.
     pub fn stands_still(&self) -> bool {
-        let still = |state: u8| matches!(state, b'T' | b't' | b'D' | b'Z' | b'X');
+        let still = |state| !matches!(state, RunState::Runnable | RunState::Sleeping | RunState::Other);
         if self.threads <= 1 {
             return still(self.state);
         }
@@ -71,7 +71,7 @@ pub struct Activity {
 
 impl Activity {
     pub fn read(pid: u32) -> Option<Self> {
-        let is_runnable = |stat: Stat| stat.state() == Some(b'R');
+        let is_runnable = |stat: Stat| stat.state() == Some(RunState::Runnable);
         Some(Self { is_runnable: thread_stats(pid).any(is_runnable), cpu_time: cpu_time(pid)? })
     }
 }
@@ -90,7 +90,9 @@ pub fn is_exiting(pid: u32) -> bool {
 
 /// Returns the CPU time of a process, if one of its threads is running, is ready to run, or waits for a disk.
 pub fn busy(pid: u32) -> Option<Duration> {
-    thread_stats(pid).any(|stat| matches!(stat.state(), Some(b'R' | b'D'))).then(|| cpu_time(pid))?
+    thread_stats(pid)
+        .any(|stat| matches!(stat.state(), Some(RunState::Runnable | RunState::Uninterruptible)))
+        .then(|| cpu_time(pid))?
 }
 
 fn cpu_time(pid: u32) -> Option<Duration> {

@@ -1,5 +1,7 @@
 //! Files with one named value on each line, such as `status`, `fdinfo`, `limits`, `meminfo` and `vmstat`.
 
+use super::run_state::RunState;
+
 /// The text of a file in which each line has a name, a colon or a space, and a value.
 #[derive(Clone, Debug, Default)]
 pub struct Fields(pub String);
@@ -28,9 +30,9 @@ impl Fields {
         self.number_in(16, name).unwrap_or_default()
     }
 
-    /// Returns the state letter of `status`, as `ps` shows it.
-    pub fn state(&self) -> Option<u8> {
-        self.get("State")?.bytes().next()
+    /// Returns the state of the thread of a `status` file.
+    pub fn state(&self) -> Option<RunState> {
+        self.get("State")?.bytes().next().map(RunState::of_letter)
     }
 
     /// Returns how often the thread of a `status` file has begun to wait.

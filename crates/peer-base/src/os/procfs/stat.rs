@@ -1,5 +1,7 @@
 //! The `stat` file of a process or of a thread.
 
+use super::run_state::RunState;
+
 /// The fields after the name. The constants are their numbers in proc(5).
 #[derive(Debug)]
 pub struct Stat(String);
@@ -25,9 +27,8 @@ impl Stat {
         Self(text.rsplit_once(") ").unwrap_or_default().1.to_owned())
     }
 
-    /// Returns the state letter, as `ps` shows it.
-    pub fn state(&self) -> Option<u8> {
-        self.0.bytes().next()
+    pub fn state(&self) -> Option<RunState> {
+        self.0.bytes().next().map(RunState::of_letter)
     }
 
     pub fn number(&self, field: usize) -> Option<u64> {

@@ -2,7 +2,9 @@
 
 use std::time::Instant;
 
-use crate::os::thread::{RunState, ThreadStatus};
+use peer_base::os::procfs::RunState;
+
+use crate::os::thread::ThreadStatus;
 
 /// The most recent observation of a blocked thread: its count of voluntary context switches, and the time when that
 /// count was first seen.
