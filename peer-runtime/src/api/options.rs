@@ -112,6 +112,8 @@ pub struct StartOptions {
     /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
     /// restarts.
     pub(crate) serial: u64,
+    /// Set if the thread that starts the peer may be working for another test.
+    pub(crate) loan: Option<super::loan::Loan>,
     /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
     /// takes the label out of the options.
     #[doc(hidden)]

@@ -46,6 +46,8 @@ pub enum Warning {
     Exploration,
     /// A restart did not copy a changed file of the option `files`.
     Files,
+    /// The program of a peer is older than its sources. [`cargo_bin`](crate::cargo_bin) prevents that.
+    Outdated,
 }
 
 impl Warning {
@@ -71,6 +73,7 @@ impl Warning {
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
             FileNotCopied { .. } => Self::Files,
+            Outdated(_) => Self::Outdated,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The one function that ends a scope and judges its incidents, whoever owns the scope.
 
 use std::pin::Pin;
+use std::sync::Arc;
 
 use peer_base::util::{io_thread, threads};
 use peer_node::diag::error::Error;
@@ -52,6 +53,8 @@ impl Scope {
             }
             return Conclusion { incidents: self.incidents().settle(|_| false), ..conclusion };
         };
+        self.end_teardown();
+        let on_loan = io_thread::handle().block_on(self.spare_loans());
         match self.network().report(false) {
             Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(self.incidents().raise(doubt))),
             Err(error) => conclusion.lost_network = Some(error),
@@ -63,8 +66,10 @@ impl Scope {
         }
         // Another test may still read the end of a peer that outlives this scope, or allow its warning.
         let needed = self.needed_peers();
-        let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
-        conclusion.incidents = self.incidents().settle(|it| it.verdict != Judgement::Fails(None) && is_of_needed(it));
+        let is_of = |names: &[Arc<str>], it: &Judged| names.iter().any(|name| Some(&**name) == it.incident.node());
+        // The crash of a peer on loan may be that of another test, so it fails the run instead of this test.
+        let waits = |it: &Judged| is_of(&on_loan, it) || it.verdict != Judgement::Fails(None) && is_of(&needed, it);
+        conclusion.incidents = self.incidents().settle(waits);
         self.incidents().hand_over(root().incidents().policy());
         conclusion
     }

@@ -158,6 +158,10 @@ fn target(words: &[&str]) -> Result<Target, String> {
     match words {
         ["all"] => Ok(Target::All),
         [name] if is_role(name) => Ok(Target::Role((*name).to_owned())),
+        // `0 1,2` looks like two sides, but would be read as one.
+        _ if words.concat().contains(',') && words.windows(2).any(|it| !it[0].ends_with(',') && !it[1].starts_with(',')) => {
+            Err(broken("the target must be one list of ranks, such as `0,2`; the other nodes are the other side", &words.join(" ")))
+        }
         _ => {
             let ranks = words.iter().flat_map(|word| word.split(',')).filter(|rank| !rank.is_empty());
             let ranks: Option<Vec<usize>> = ranks.map(|rank| rank.parse().ok()).collect();

@@ -35,6 +35,9 @@ const BLOCKED_TEST: Duration = Duration::from_secs(10);
 /// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
 const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
 
+/// The least time by which a job's limit grows after time that does not count against it.
+const LEAST_EXTENSION: Duration = Duration::from_millis(100);
+
 /// The environment variable that turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
@@ -271,7 +274,7 @@ impl Worker {
     fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
         let mut deadline = Deadline::of_user(limit);
         let mut expired = Problem::TimedOut(limit);
-        let mut is_ending = false;
+        let (mut is_ending, mut time_off) = (false, self.scope.time_off().total());
         loop {
             if is_ending {
                 // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
@@ -296,7 +299,13 @@ impl Worker {
                     return Err(self.thread_ended());
                 }
                 Ok(event) => self.note(event),
-                Err(_) => return Err(expired),
+                Err(_) => {
+                    let before = std::mem::replace(&mut time_off, self.scope.time_off().total());
+                    if time_off == before || !matches!(expired, Problem::TimedOut(_)) {
+                        return Err(expired);
+                    }
+                    deadline = Deadline::after((time_off - before).max(LEAST_EXTENSION));
+                }
             }
         }
     }
@@ -389,7 +398,6 @@ impl Worker {
 /// Runs on the worker's thread: builds the runtime, and runs one task after the other.
 fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, events: &mpsc::Sender<WorkerEvent>) {
     scope.enter_for_good();
-    scope::mark_thread_of_test();
     let _release = Release(events);
     // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
     // guarantees that sending a task fails after that report.
@@ -414,6 +422,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                         }
                     })
                 }));
+                scope.end_teardown();
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
                 let outline = result.as_ref().err().map(Raised::outline);
                 if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
@@ -469,7 +478,7 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
         // The payload has a user's type. Dropping it could panic again, so it is leaked.
         std::mem::forget(payload);
     }
-    let number = scope::scope().and_then(|scope| scope.panics().find(&message));
+    let number = scope::existing().and_then(|scope| scope.panics().find(&message));
     let (at, location) = panic::when_and_where(&message).unzip();
     let location = location.as_deref().and_then(Location::parse);
     Problem::Panicked(PanicProblem { message, at, location, number, backtrace: None })

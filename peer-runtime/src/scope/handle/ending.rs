@@ -36,9 +36,9 @@ impl Scope {
     }
 
     /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
-    /// still running or can be restarted.
+    /// still running or can be restarted, or if another test may be using them.
     pub fn is_needed(&self) -> bool {
-        !self.needed_peers().is_empty()
+        !self.needed_peers().is_empty() || self.0.loans.outlast_test()
     }
 
     /// Returns the names of the peers that outlive the scope, and are still running or can be restarted.
