@@ -114,8 +114,8 @@ pub use peer_runtime::{
     Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
     Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
     Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
-    UNLIMITED, WaitBoot, Warning, allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port, mailbox,
-    priv_dir, random_name, start, start_link,
+    UNLIMITED, WaitBoot, Warning, allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port,
+    mailbox, priv_dir, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Disk, Endpoint, FileLoss, PowerLoss};

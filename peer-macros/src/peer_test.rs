@@ -145,7 +145,9 @@ fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors
         // `#[rstest]` adds a `#[test]` to each case, unless the case has an attribute of that name.
         let is_generated = other.path().span().source_text().is_some_and(|text| text.contains("rstest"));
         let remedy = match is_generated {
-            true => "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write `#[peer::test]` below it",
+            true => {
+                "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write `#[peer::test]` below it"
+            }
             false => "`#[peer_test]` already makes this function a test: remove this attribute",
         };
         errors.at(other, remedy);

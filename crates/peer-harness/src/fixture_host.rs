@@ -38,14 +38,19 @@ static SCOPE: OnceLock<Scope> = OnceLock::new();
 enum Input {
     Open(Option<String>, Arc<UnixStream>),
     /// A client leaves. Without a stream, it has been killed.
-    Close { closing: Closing, is_host: bool, stream: Option<Arc<UnixStream>> },
+    Close {
+        closing: Closing,
+        is_host: bool,
+        stream: Option<Arc<UnixStream>>,
+    },
     RunEnded,
 }
 
 /// Never returns if the arguments make this process a host. Runs before `main`.
 pub(crate) fn serve_if_asked(start: &os::Start, args: &[OsString]) {
     let [_, flag, hook, pid, id] = args else { return };
-    let (Some(init), Ok(pid)) = (hook.to_str().filter(|_| flag == wire::HOST).and_then(Hook::find), pid.to_string_lossy().parse())
+    let (Some(init), Ok(pid)) =
+        (hook.to_str().filter(|_| flag == wire::HOST).and_then(Hook::find), pid.to_string_lossy().parse())
     else {
         return;
     };

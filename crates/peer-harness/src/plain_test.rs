@@ -43,7 +43,8 @@ use super::{ending, outcome, report};
 pub(crate) const THREADS: Threads = Threads { existing, created, loan };
 
 /// Whether libtest's handling of a test's result can be observed in this executable.
-static IS_OBSERVED: LazyLock<bool> = LazyLock::new(|| os::observe_tests(returned_error, returned));
+static IS_OBSERVED: LazyLock<bool> =
+    LazyLock::new(|| thread::knows_libtest() && os::observe_tests(returned_error, capture_ends));
 
 thread_local! {
     /// Whether this thread has already been classified as running a plain test or not.
@@ -237,16 +238,17 @@ fn returned_error(error: Arguments<'_>, print: fn(Arguments<'_>)) {
     PRINTED.set(Some(None));
     let line = error.to_string();
     let text = line.strip_prefix("Error: ").unwrap_or(&line).trim_end().to_owned();
-    let problem = PRINTED.take().flatten().unwrap_or(Problem::Returned(ErrorProblem { text, at, ..Default::default() }));
+    let problem =
+        PRINTED.take().flatten().unwrap_or(Problem::Returned(ErrorProblem { text, at, ..Default::default() }));
     if with_test(|test, is_own| test.failed(problem, is_own)).is_some() {
         ending::test_failed();
     }
     print(format_args!("{line}"));
 }
 
-/// Runs after a test has returned, while libtest still captures the output of its thread.
-fn returned() {
-    with_test(|test, is_own| is_own.then(|| test.print_unreported_output()));
+/// Runs before libtest takes the capture from the calling thread: after a test, and for a moment at each spawn.
+fn capture_ends() {
+    with_test(|test, is_own| (is_own && !thread::is_in_test()).then(|| test.print_unreported_output()));
 }
 
 fn printed_failure(failure: &Failure) {
@@ -255,5 +257,7 @@ fn printed_failure(failure: &Failure) {
         return PRINTED.set(Some(Some(problem())));
     }
     // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
-    with_test(|test, is_own| (is_own && !*IS_OBSERVED && thread::prints_result()).then(|| test.may_have_failed(problem())));
+    with_test(|test, is_own| {
+        (is_own && !*IS_OBSERVED && thread::prints_result()).then(|| test.may_have_failed(problem()))
+    });
 }

@@ -17,7 +17,11 @@ use super::settings::Settings;
 use super::{plain_test, termination};
 
 /// Runs the only test of `plan` with its hooks. If `lasting` is set, its groups stay open for later tests.
-pub(crate) fn run(plan: &Branch, lasting: Option<EventSink>, reporter: &mut Libtest) -> Result<Option<Deciding>, String> {
+pub(crate) fn run(
+    plan: &Branch,
+    lasting: Option<EventSink>,
+    reporter: &mut Libtest,
+) -> Result<Option<Deciding>, String> {
     // The runner controls the number of threads and the order, so preset these settings instead of reading them from the
     // environment.
     let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
@@ -46,7 +50,10 @@ pub(crate) fn watch() {
 
 /// Calls `run`, whose last event must be `RunFinished`, and prints its events. Returns the result that decides the
 /// verdict.
-pub(crate) fn reported(run: impl FnOnce(&EventSink) + Send, reporter: &mut Libtest) -> Result<Option<Deciding>, String> {
+pub(crate) fn reported(
+    run: impl FnOnce(&EventSink) + Send,
+    reporter: &mut Libtest,
+) -> Result<Option<Deciding>, String> {
     let (sink, events) = events();
     thread::scope(|threads| {
         let mut deciding: Option<Deciding> = None;

@@ -46,7 +46,8 @@ pub fn run_test(module: &str, name: &str) {
         });
     }
     let mut reporter = Libtest::new(runner::is_nextest(), Destination::Captured);
-    let deciding = check(&plan).and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
+    let deciding =
+        check(&plan).and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
     if lasts {
         close_groups(Due::Finished { runs_ignored: Libtest::runs_ignored() });
     }

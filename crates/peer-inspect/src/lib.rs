@@ -33,7 +33,9 @@ use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
-pub use traced::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, may_hang, of_crash, place_of_main};
+pub use traced::{
+    BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, may_hang, of_crash, place_of_main,
+};
 pub use view::{Connection, Functions};
 
 /// Whether this build can inspect processes.

@@ -73,10 +73,18 @@ impl PrintedCrash {
 impl Incident {
     /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none. `is_late` says whether the end
     /// of the scope may have caused the incident, and `follows_teardown` says the same about the test's guards.
-    pub(super) fn verdict(&self, (is_late, follows_teardown): (bool, bool), context: Context, policy: Policy) -> Judgement {
+    pub(super) fn verdict(
+        &self,
+        (is_late, follows_teardown): (bool, bool),
+        context: Context,
+        policy: Policy,
+    ) -> Judgement {
         let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
-            Self::Exit(exit) => return exit.with_facts(Instant::now(), is_late, |end| judge(Facts::End(End { follows_teardown, ..end }))),
+            Self::Exit(exit) => {
+                return exit
+                    .with_facts(Instant::now(), is_late, |end| judge(Facts::End(End { follows_teardown, ..end })));
+            }
             Self::Printed(printed) => printed.facts(is_late).map(Facts::Printed),
             Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),

@@ -253,7 +253,8 @@ impl List {
         let verdict = match entry.in_check {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
             None => {
-                let ends = (self.end.explains(&entry.incident, entry.added), self.end.follows_teardown(&entry.incident));
+                let ends =
+                    (self.end.explains(&entry.incident, entry.added), self.end.follows_teardown(&entry.incident));
                 entry.incident.verdict(ends, context, policy)
             }
         };

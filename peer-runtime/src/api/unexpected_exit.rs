@@ -27,7 +27,13 @@ pub struct UnexpectedExit {
 impl UnexpectedExit {
     /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
     pub(crate) fn with_facts<T>(&self, time: Instant, is_late: bool, decide: impl FnOnce(End<'_>) -> T) -> T {
-        decide(End { ending: &self.ending, peer: self.peer, is_late, follows_teardown: false, observed: &self.observations.until(time) })
+        decide(End {
+            ending: &self.ending,
+            peer: self.peer,
+            is_late,
+            follows_teardown: false,
+            observed: &self.observations.until(time),
+        })
     }
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.

@@ -84,7 +84,8 @@ pub(super) async fn copy(
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
             // A restart does not bring back the directories that the peer has removed.
             let sources = if is_first { options.files.clone() } else { Vec::new() };
-            let copy = move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
+            let copy =
+                move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
             // Copy off the I/O thread, because the files may be large.
             let placed = tokio::task::spawn_blocking(copy).await;
             placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?

@@ -36,7 +36,8 @@ impl Run {
     fn of_nextest() -> Option<Self> {
         let (id, parent) = (setting::text("NEXTEST_RUN_ID")?, std::os::unix::process::parent_id());
         // A wrapper script may stand between nextest and the test.
-        let ancestors = std::iter::successors(Some(parent), |pid| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0));
+        let ancestors =
+            std::iter::successors(Some(parent), |pid| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0));
         for pid in ancestors {
             match &*processes::name(pid) {
                 "cargo-nextest" => return Some(Self { pid, id }),

@@ -6,6 +6,7 @@ use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
@@ -20,8 +21,11 @@ use crate::process::client::{self, Output, SpawnRequest, Stdin};
 use crate::process::run::Run;
 use crate::util::cargo::{self, BinBuild};
 
-/// The folder of the target directory that has the record and the result of each build.
+/// The folder in the profile's directory that has the records and the results of the builds.
 const FOLDER: &str = "peer-bins";
+
+/// How long the record of a run is kept.
+const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Builds the binary target `name` of any member of the workspace, and returns the path of its executable.
 ///
@@ -44,19 +48,17 @@ const FOLDER: &str = "peer-bins";
 /// # fn main() {}
 /// ```
 pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
-    static BUILT: Mutex<BTreeMap<u64, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());
+    static BUILT: Mutex<BTreeMap<String, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());
     let Exec { program: name, args } = name.into();
     let failed = |what: String| Error::new(ErrorKind::Io, format!("building `{}`", name.display()), what);
     let plan = BinBuild::of(&name, &args).ok_or_else(|| {
         failed("this executable is not in a target directory of cargo".to_owned()).hint("pass the path of the program")
     })?;
-    let mut hasher = DefaultHasher::new();
-    plan.args.hash(&mut hasher);
-    let (key, scope) = (hasher.finish(), current::existing());
+    let (key, scope) = (hash(&plan.args), current::existing());
     let build = || match &plan.cargo {
         Some(cargo) => {
-            let folder = plan.target.join(FOLDER).join(format!("{key:016x}"));
-            let built = once_for_run(&folder, || build(cargo, &plan, (!args.is_empty()).then_some(&folder)));
+            let folder = plan.prebuilt.with_file_name(FOLDER).join(&key);
+            let built = once_for_run(&folder, || build(cargo, &plan, &folder));
             built.unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display()))).map_err(failed)
         }
         None if plan.prebuilt.is_file() => Ok(plan.prebuilt.clone()),
@@ -65,7 +67,7 @@ pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
              `archive.include` in `.config/nextest.toml`",
         )),
     };
-    let cached = || BUILT.lock().entry(key).or_insert_with(build).clone();
+    let cached = || BUILT.lock().entry(key.clone()).or_insert_with(build).clone();
     scope.map_or_else(cached, |scope| scope.time_off().during(cached))
 }
 
@@ -74,16 +76,26 @@ fn once_for_run(folder: &Path, build: impl FnOnce() -> Result<PathBuf, String>) 
     // The test executables of one `cargo test` have cargo as their parent.
     let of_cargo = client::runner().filter(|_| !Run::own().outlives_this_process());
     let run = of_cargo.map_or_else(|| Run::own().id.clone(), |pid| format!("{pid} {:?}", processes::start_time(pid)));
-    fs::create_dir_all(folder)?;
-    let (lock, record) = (File::create(folder.join("lock"))?, folder.join("run"));
+    let (records, failed) = (folder.join("runs"), |record: &Path| record.with_extension("failed"));
+    fs::create_dir_all(&records)?;
+    // One lock for all builds, because they may write the same executable.
+    let (lock, record) = (File::create(folder.with_file_name("lock"))?, records.join(hash(&run)));
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
-    let result = match fs::read_to_string(&record).unwrap_or_default().splitn(3, '\n').collect::<Vec<_>>()[..] {
-        [of, "built", path] if of == run => Ok(path.into()),
-        [of, "failed", why] if of == run => Err(why.to_owned()),
+    let result = match (fs::read_to_string(&record), fs::read_to_string(failed(&record))) {
+        (Ok(path), _) => Ok(path.into()),
+        (_, Ok(why)) => Err(why),
         _ => {
+            let is_old = |it: &fs::DirEntry| {
+                it.metadata()
+                    .and_then(|it| it.modified())
+                    .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_KEPT))
+            };
+            fs::read_dir(&records)?.flatten().filter(is_old).try_for_each(|old| fs::remove_file(old.path()))?;
             let result = build();
-            let text = result.as_ref().map_or_else(|why| format!("failed\n{why}"), |it| format!("built\n{}", it.display()));
-            fs::write(record, format!("{run}\n{text}"))?;
+            match &result {
+                Ok(path) => fs::write(record, path.as_os_str().as_encoded_bytes())?,
+                Err(why) => fs::write(failed(&record), why)?,
+            }
             result
         }
     };
@@ -92,8 +104,14 @@ fn once_for_run(folder: &Path, build: impl FnOnce() -> Result<PathBuf, String>) 
     Ok(result)
 }
 
-/// Runs cargo. If `own_folder` is set, links the executable into it, since a build with other arguments would replace it.
-fn build(cargo: &Path, plan: &BinBuild, own_folder: Option<&Path>) -> Result<PathBuf, String> {
+fn hash(value: &impl Hash) -> String {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
+/// Runs cargo. Links the executable into `folder`, since a build with other arguments would replace it.
+fn build(cargo: &Path, plan: &BinBuild, folder: &Path) -> Result<PathBuf, String> {
     // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
     let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));
     let removals = removed.flat_map(|name| ["-u".into(), name]);
@@ -110,7 +128,6 @@ fn build(cargo: &Path, plan: &BinBuild, own_folder: Option<&Path>) -> Result<Pat
     };
     let messages = threads::block_on(build::output(request))?.text();
     let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
-    let Some(folder) = own_folder else { return Ok(built) };
     let (new, own) = (folder.join("new"), folder.join("bin").join(built.file_name().unwrap_or_default()));
     let link = || {
         fs::create_dir_all(folder.join("bin"))?;

@@ -88,7 +88,9 @@ pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
     wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
     let exits = test.and_outer().flat_map(|scope| scope.incidents().exits());
-    exits.filter(|exit| exit.is_crash() && exit.may_explain(Instant::now())).min_by_key(|exit| (exit.is_ignored(), exit.at))
+    exits
+        .filter(|exit| exit.is_crash() && exit.may_explain(Instant::now()))
+        .min_by_key(|exit| (exit.is_ignored(), exit.at))
 }
 
 /// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That

@@ -49,14 +49,17 @@ impl Scope {
 
     fn before_drop(&self, dropped: &Arc<Incarnation>, earlier: Series, is_failing: bool) -> Series {
         let is_first_server = !dropped.identity.is_tool();
-        let view = LOOK.get().and_then(|look| look(Dropping { scope: self, is_failing, is_first_server, earlier: earlier.view }));
+        let view = LOOK
+            .get()
+            .and_then(|look| look(Dropping { scope: self, is_failing, is_first_server, earlier: earlier.view }));
         if !is_first_server {
             return Series { server: None, view };
         }
         // A crash that has begun must not pass for a consequence of the drop. But the dropped server is not awaited in a
         // healthy test, which may drop it in order to interrupt its work.
         let linked = self.0.peers.linked();
-        let awaited: Vec<_> = linked.iter().filter(|it| is_failing || !Arc::ptr_eq(it, dropped)).map(Arc::as_ref).collect();
+        let awaited: Vec<_> =
+            linked.iter().filter(|it| is_failing || !Arc::ptr_eq(it, dropped)).map(Arc::as_ref).collect();
         io_thread::handle().block_on(origin::come_to_rest(&awaited));
         let exiting = linked.iter().filter(|peer| origin::look_for_end(peer) || Arc::ptr_eq(peer, dropped));
         let exiting = exiting.map(|peer| Arc::clone(&peer.identity.name)).collect();

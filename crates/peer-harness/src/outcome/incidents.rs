@@ -47,7 +47,8 @@ impl Consequences {
         let problem = if crashes.is_empty() {
             forbidden(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
-            let exit = |it: Judged| if let Incident::Exit(exit) = it.incident { Some((exit, it.dropped)) } else { None };
+            let exit =
+                |it: Judged| if let Incident::Exit(exit) = it.incident { Some((exit, it.dropped)) } else { None };
             let mut exits: Vec<_> = crashes.drain(..).filter_map(exit).collect();
             sort::by_key(&mut exits, |(exit, _)| exit.at);
             let crash = |(exit, dropped): (Arc<UnexpectedExit>, Option<Dropped>)| Crash {

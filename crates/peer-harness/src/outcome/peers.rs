@@ -68,7 +68,8 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
-        let now = || Self::inspected(scope, problem.at(), problem.is_timeout(), matches!(problem, Problem::Interrupted));
+        let now =
+            || Self::inspected(scope, problem.at(), problem.is_timeout(), matches!(problem, Problem::Interrupted));
         match before.filter(|before| problem.is_seen_late() || problem.at() <= before.at) {
             Some(before) if before.is_inspected => before.peers.clone(),
             Some(before) => Self { own: before.peers.own.clone(), ..now() },

@@ -74,6 +74,8 @@ impl Remote {
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);
         attempt.comments.extend(self.comments);
-        attempt.comments.extend(self.directory.map(|it| format!("the directory of its shared fixture: {}", it.display())));
+        attempt
+            .comments
+            .extend(self.directory.map(|it| format!("the directory of its shared fixture: {}", it.display())));
     }
 }

@@ -150,6 +150,7 @@ impl Ended {
         match crash {
             Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
             Some(Problem::Warned { .. }) => {}
+            Some(_) if reports.last().is_some_and(PlainReport::explains_error) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
             Some(crash) if !outcome.attempt.has_proof() => {

@@ -122,7 +122,9 @@ impl PlainTest {
     /// Prints the output of the peers into the test's captured output, unless a report has done so. A test can fail
     /// without a sign, for example by returning `ExitCode::FAILURE`.
     pub(super) fn print_unreported_output(&self) {
-        if self.holds_output && !self.is_forked() && self.state.lock().reports.is_empty() {
+        // The lock also ends the recursion if this function starts a thread.
+        let state = self.state.try_lock().filter(|_| self.holds_output && !self.is_forked());
+        if state.as_ref().is_some_and(|state| state.reports.is_empty()) {
             scope::read_output(&self.scope);
             let lines: Vec<_> = self.scope.output(&[], false).iter().map(ToString::to_string).collect();
             (!lines.is_empty()).then(|| report::print_captured(&lines.join("\n")));
@@ -138,7 +140,8 @@ impl PlainTest {
         }
         self.scope.end_teardown();
         ending::plain_test_ended(&self.scope);
-        let (scope, link, state) = (self.scope.clone(), Arc::clone(&self.link), std::mem::take(&mut *self.state.lock()));
+        let (scope, link, state) =
+            (self.scope.clone(), Arc::clone(&self.link), std::mem::take(&mut *self.state.lock()));
         // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
         // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
         threads::run_apart("peer-test-end", move || {

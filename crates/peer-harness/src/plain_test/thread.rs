@@ -23,12 +23,12 @@ static LIBTEST: LazyLock<Libtest> = LazyLock::new(|| match () {
 
 /// Returns the role of the calling thread.
 pub(super) fn role() -> Role {
-    role_of(std::thread::current().name(), || is_caller(&CALLER))
+    role_of(std::thread::current().name(), is_in_test)
 }
 
 /// Returns the role of another thread, which the main thread has started.
 pub(super) fn role_of_founder(name: Option<&str>) -> Role {
-    role_of(name, || CALLER.exist())
+    role_of(name, knows_libtest)
 }
 
 fn role_of(name: Option<&str>, is_called_by_libtest: impl FnOnce() -> bool) -> Role {
@@ -43,6 +43,15 @@ fn role_of(name: Option<&str>, is_called_by_libtest: impl FnOnce() -> bool) -> R
             has_peer_tests: is_test_executable(),
         }),
     }
+}
+
+/// Whether libtest's call of a test is on the stack of the calling thread.
+pub(super) fn is_in_test() -> bool {
+    is_caller(&CALLER)
+}
+
+pub(super) fn knows_libtest() -> bool {
+    CALLER.exist()
 }
 
 pub(super) fn may_have_libtest() -> bool {

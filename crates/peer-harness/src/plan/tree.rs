@@ -131,7 +131,8 @@ pub(crate) fn before_in_sequence(test: &Test) -> usize {
 
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
-    let mut around: Vec<_> = GROUPS.iter().filter(|group| !group.module.is_empty() && group.contains(test.module)).collect();
+    let mut around: Vec<_> =
+        GROUPS.iter().filter(|group| !group.module.is_empty() && group.contains(test.module)).collect();
     sort::by_key(&mut around, |group| group.module.len());
     around
 }

@@ -149,7 +149,8 @@ impl Libtest {
             let page = result.last.bundle.page.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        let palette = if matches!(self.destination, Destination::Captured) { palette_of_reports() } else { Palette::Plain };
+        let palette =
+            if matches!(self.destination, Destination::Captured) { palette_of_reports() } else { Palette::Plain };
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
         self.print(palette, &(cause + &result.details.text(palette)));
         self.headline = result.reason_for_nextest().or(self.headline.take());

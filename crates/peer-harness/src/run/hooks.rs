@@ -14,8 +14,8 @@ use super::cancel::Cancel;
 use super::group_scope::GroupScope;
 use super::permits::Permit;
 use super::results::Results;
-use super::shared::wire::{Closed, Closing, Opened};
 use super::shared::Client;
+use super::shared::wire::{Closed, Closing, Opened};
 use super::tally::Tally;
 use crate::declare::{Fixtures, Hook};
 use crate::event::{EventSink, Note, UnitKind};
@@ -109,7 +109,12 @@ impl Hooks<'_> {
     }
 
     /// Runs the init hook in this process.
-    pub(crate) fn open_here(&self, branch: &Branch, around: &Surroundings, show: Option<Show>) -> Result<Open, Refusal> {
+    pub(crate) fn open_here(
+        &self,
+        branch: &Branch,
+        around: &Surroundings,
+        show: Option<Show>,
+    ) -> Result<Open, Refusal> {
         let owner = branch.owner().map(Hook::path).unwrap_or_default();
         let name = if branch.name().is_empty() { "suite" } else { branch.name() };
         let mut scope = GroupScope::new(name, show, self.cancel, &around.outer, around.needs_network);

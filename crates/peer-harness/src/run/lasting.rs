@@ -56,7 +56,9 @@ impl Lasting {
         let _opening = self.opening.lock();
         let mut state = self.state.lock();
         match (&state.refusal, &state.open, branch.owner()) {
-            (Some((refusal, first)), _, Some(init)) if refusal.has_failed => return Err(hooks.failed_before(init, first)),
+            (Some((refusal, first)), _, Some(init)) if refusal.has_failed => {
+                return Err(hooks.failed_before(init, first));
+            }
             (Some((refusal, _)), ..) => return Err(refusal.clone()),
             (None, Some(open), Some(init)) if open.has_crashed().load(Ordering::Relaxed) => {
                 let why = "a node with `PeerDown::Crash` went down earlier in this run; its report follows at the exit";
@@ -67,7 +69,8 @@ impl Lasting {
                 drop(state);
                 let opened = open();
                 state = self.state.lock();
-                state.open = Some(opened.inspect_err(|refusal| state.refusal = Some((refusal.clone(), test.to_owned())))?);
+                state.open =
+                    Some(opened.inspect_err(|refusal| state.refusal = Some((refusal.clone(), test.to_owned())))?);
             }
         }
         state.users += 1;

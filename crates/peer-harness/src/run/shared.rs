@@ -64,7 +64,8 @@ impl Client {
 
     /// Adds what the fixture's peers did to a test that began at `since` and failed at `failed_at`.
     pub(super) fn add_evidence(&self, attempt: &mut Attempt, since: Instant, failed_at: Instant) {
-        let problem = match attempt.problem.as_ref().filter(|problem| problem.may_have_cause()).map(Problem::innermost) {
+        let problem = match attempt.problem.as_ref().filter(|problem| problem.may_have_cause()).map(Problem::innermost)
+        {
             None => return,
             Some(Problem::Rank(failure)) => Problem::error(&failure.message),
             Some(problem) => problem.clone(),

@@ -19,16 +19,16 @@ type SetCapture = fn(Capture) -> Capture;
 
 struct Observed {
     on_error: fn(Arguments<'_>, Print),
-    on_return: fn(),
+    on_release: fn(),
     print: Print,
     set_capture: SetCapture,
 }
 
 static OBSERVED: OnceLock<Observed> = OnceLock::new();
 
-/// Calls `on_error` in place of the function that prints the error of a test, which it receives. Calls `on_return` after
-/// each test, while libtest still captures the output of its thread. Returns false if that is not possible.
-pub fn observe_tests(on_error: fn(Arguments<'_>, Print), on_return: fn()) -> bool {
+/// Calls `on_error` in place of the function that prints the error of a test, which it receives. Calls `on_release` just
+/// before libtest stops capturing the output of a thread. Returns false if that is not possible.
+pub fn observe_tests(on_error: fn(Arguments<'_>, Print), on_release: fn()) -> bool {
     let [printing, capturing] = [libtest::PRINTS_RESULT, libtest::SETS_CAPTURE].map(|it| Functions::named(it).slot());
     let Some((capture_slot, set_capture)) = capturing else { return false };
     // An executable in which no test returns a `Result` lacks the function that prints.
@@ -37,7 +37,7 @@ pub fn observe_tests(on_error: fn(Arguments<'_>, Print), on_return: fn()) -> boo
     unsafe {
         let print = print.map_or((|_| ()) as Print, |print| transmute::<usize, Print>(print));
         let set_capture = transmute::<usize, SetCapture>(set_capture);
-        OBSERVED.set(Observed { on_error, on_return, print, set_capture }).is_ok()
+        OBSERVED.set(Observed { on_error, on_release, print, set_capture }).is_ok()
             && print_slot.is_none_or(|slot| write_slot(slot, print_error as Print as usize))
             && write_slot(capture_slot, change_capture as SetCapture as usize)
     }
@@ -50,7 +50,7 @@ fn print_error(error: Arguments<'_>) {
 fn change_capture(capture: Capture) -> Capture {
     let observed = OBSERVED.get()?;
     if capture.is_none() {
-        (observed.on_return)();
+        (observed.on_release)();
     }
     (observed.set_capture)(capture)
 }

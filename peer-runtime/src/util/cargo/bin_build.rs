@@ -15,7 +15,6 @@ pub(crate) struct BinBuild {
     pub(crate) cargo: Option<PathBuf>,
     pub(crate) args: Vec<OsString>,
     pub(crate) directory: Option<PathBuf>,
-    pub(crate) target: &'static Path,
     /// Where an earlier build has put the executable.
     pub(crate) prebuilt: PathBuf,
 }
@@ -32,12 +31,13 @@ impl BinBuild {
         let has_manifest = directory.is_some() || Path::new("Cargo.toml").exists();
         let cargo = candidates.find(|cargo| cargo.is_file()).filter(|_| has_manifest && !is_archived);
         let args = arguments(name, profile, target, extra);
-        Some(Self { cargo, args, directory, target, prebuilt: profile.0.join(name) })
+        Some(Self { cargo, args, directory, prebuilt: profile.0.join(name) })
     }
 }
 
 fn arguments(name: &Path, profile: Profile<'_>, target: &Path, extra: &[OsString]) -> Vec<OsString> {
-    let is_package = |flag: &OsString| ["-p", "--package"].iter().any(|it| flag.as_encoded_bytes().starts_with(it.as_bytes()));
+    let is_package =
+        |flag: &OsString| ["-p", "--package"].iter().any(|it| flag.as_encoded_bytes().starts_with(it.as_bytes()));
     let mut flags = vec!["build", "--message-format=json-render-diagnostics"];
     flags.extend((!extra.iter().any(is_package)).then_some("--workspace"));
     // The profiles `dev` and `test` share the directory `debug`.

@@ -55,9 +55,14 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
     let built = modified(program)?;
-    let newer = sources(program).or_else(|| own_sources(program))?.into_iter().find(|source| modified(source).is_some_and(|changed| changed > built))?;
+    let newer = sources(program)
+        .or_else(|| own_sources(program))?
+        .into_iter()
+        .find(|source| modified(source).is_some_and(|changed| changed > built))?;
     let (program, newer) = (program.display(), newer.display());
-    Some(format!("`{program}` is older than its source `{newer}`: rebuild it with `{command}`, or use `peer::cargo_bin`"))
+    Some(format!(
+        "`{program}` is older than its source `{newer}`: rebuild it with `{command}`, or use `peer::cargo_bin`"
+    ))
 }
 
 /// Reads the sources of `program` from the dep-info file beside it.

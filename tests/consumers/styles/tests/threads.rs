@@ -97,7 +97,8 @@ macro_rules! overlapping {
             #[test]
             fn b_uses_the_pool() {
                 STEP.wait();
-                let (address, directory) = POOL.lock().unwrap().as_ref().unwrap().run(|| (start(), priv_dir().unwrap()));
+                let (address, directory) =
+                    POOL.lock().unwrap().as_ref().unwrap().run(|| (start(), priv_dir().unwrap()));
                 STEP.wait();
                 STEP.wait();
                 *PID.lock().unwrap() = support::ask(&address, "ping").unwrap();

@@ -20,4 +20,8 @@ fn synchronous_with_a_runtime() {}
 #[peer_test(crate = mylib)]
 async fn no_text() {}
 
+#[test]
+#[peer_test]
+fn below_test() {}
+
 fn main() {}

@@ -8,7 +8,8 @@ const ROUNDS: usize = 3;
 
 fn nextest(arguments: &[&str]) -> f64 {
     let (mut cargo, start) = (Command::new(env!("CARGO")), Instant::now());
-    let output = cargo.args(["nextest", "run", "-p", "styles", "--test", "bench_postgres"]).args(arguments).output().unwrap();
+    let output =
+        cargo.args(["nextest", "run", "-p", "styles", "--test", "bench_postgres"]).args(arguments).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     start.elapsed().as_secs_f64()
 }

@@ -13,7 +13,8 @@ const READY: &str = "ready to accept connections";
 fn work(port: u16, table: &str) {
     let query = format!("CREATE TABLE {table} AS SELECT generate_series(1, 100); SELECT count(*) FROM {table}");
     let mut psql = Command::new("psql");
-    let output = psql.args(["-h", "127.0.0.1", "-U", "postgres", "-qAtX", "-p", &port.to_string(), "-c", &query]).output();
+    let output =
+        psql.args(["-h", "127.0.0.1", "-U", "postgres", "-qAtX", "-p", &port.to_string(), "-c", &query]).output();
     assert_eq!(output.unwrap().stdout, b"100\n");
 }
 

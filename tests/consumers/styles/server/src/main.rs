@@ -25,7 +25,8 @@ fn main() -> std::io::Result<ExitCode> {
         answer(listener.accept()?.0)?;
         return Ok(ExitCode::SUCCESS);
     }
-    let serving = thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(thread::spawn(move || answer(it)))));
+    let serving =
+        thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(thread::spawn(move || answer(it)))));
     match upstream {
         Some(mut upstream) => drop(upstream.read(&mut [0])),
         None => drop(serving.join()),
@@ -44,7 +45,7 @@ fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
     match request.trim() {
         // SAFETY: none. This is the planted crash.
         "segv" => unsafe { std::ptr::without_provenance_mut::<u8>(8).write_volatile(1) }, // planted: segv
-        "panic" => panic!("no such note"), // planted: panic
+        "panic" => panic!("no such note"),                                                // planted: panic
         "deadlock" => {
             let first = NOTES.lock().unwrap();
             let second = NOTES.lock().unwrap(); // planted: deadlock

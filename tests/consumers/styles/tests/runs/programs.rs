@@ -23,11 +23,13 @@ fn an_unknown_name_fails_with_the_message_of_cargo() {
 #[test]
 fn all_processes_of_a_run_share_one_build() {
     let (cargo, calls) = (priv_dir().unwrap().join("cargo"), priv_dir().unwrap().join("calls"));
-    fs::write(&cargo, format!("#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n", calls.display(), env!("CARGO"))).unwrap();
+    fs::write(&cargo, format!("#!/bin/sh\necho \"$1\" >>{}\nexec {} \"$@\"\n", calls.display(), env!("CARGO")))
+        .unwrap();
     fs::set_permissions(&cargo, fs::Permissions::from_mode(0o700)).unwrap();
     executable("failures");
     let variable = format!("CARGO={}", cargo.display());
-    let nextest = ["env", &variable, "cargo-nextest", "nextest", "run", "-p", "styles", "--test", "failures", "healthy::"];
+    let nextest =
+        ["env", &variable, "cargo-nextest", "nextest", "run", "-p", "styles", "--test", "failures", "healthy::"];
     let ran = Run::of(&nextest, "").finish();
     assert!(ran.has_passed, "{}", ran.text);
     assert_eq!(fs::read_to_string(calls).unwrap().lines().filter(|call| *call == "build").count(), 1);

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use peer::block_on;
 use peer::prelude::*;
 
-pub const LONG: Duration = Duration::from_secs(300);
+pub const LONG: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Runner {
@@ -24,7 +24,8 @@ const TARGETS: [&str; 5] = ["failures", "own_runner", "threads", "hooks", "hooks
 static BUILT: LazyLock<HashMap<&str, PathBuf>> = LazyLock::new(|| {
     peer::cargo_bin("notes").unwrap();
     let mut cargo = Command::new(env!("CARGO"));
-    let built = cargo.args(["test", "-p", "styles", "--no-run"]).args(TARGETS.map(|it| format!("--test={it}"))).output();
+    let built =
+        cargo.args(["test", "-p", "styles", "--no-run"]).args(TARGETS.map(|it| format!("--test={it}"))).output();
     let text = String::from_utf8(built.unwrap().stderr).unwrap();
     let path = |target| Some(text.split_once(&format!("Executable tests/{target}.rs ("))?.1.split_once(")\n")?.0);
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -53,7 +54,18 @@ impl Run {
         let command = match runner {
             Runner::Libtest => vec![program.to_str().unwrap(), &threads],
             Runner::Nextest => {
-                vec![env!("CARGO"), "nextest", "run", "-p", "styles", "--no-fail-fast", "--no-output-indent", &threads, "--test", target]
+                vec![
+                    env!("CARGO"),
+                    "nextest",
+                    "run",
+                    "-p",
+                    "styles",
+                    "--no-fail-fast",
+                    "--no-output-indent",
+                    &threads,
+                    "--test",
+                    target,
+                ]
             }
         };
         Self::of(&[&command, filters].concat(), mode)
@@ -67,7 +79,8 @@ impl Run {
         let folder = priv_dir().unwrap().join(peer::random_name(None));
         std::fs::create_dir(&folder).unwrap();
         let record = folder.join("record");
-        let options = options.env_var("STYLES_RECORD", &record).env_var("STYLES_MODE", mode).env_var("PEER_DUMP_DIR", &folder);
+        let options =
+            options.env_var("STYLES_RECORD", &record).env_var("STYLES_MODE", mode).env_var("PEER_DUMP_DIR", &folder);
         let removed = ["RUST_BACKTRACE", "PEER_FAIL_ON_SKIP", "GITHUB_STEP_SUMMARY"];
         let options = removed.into_iter().fold(options, |options, name| options.env_var(name, None::<&str>));
         peer::allow(peer::Warning::Panic);
@@ -100,7 +113,11 @@ impl Run {
 impl Ran {
     /// What the runner shows about a failed test, or `None` if it shows nothing.
     pub fn section(&self, test: &str) -> Option<&str> {
-        let of_nextest = self.text.split("        FAIL [").skip(1).find(|it| it.lines().next().unwrap().ends_with(&format!(" {test}")));
+        let of_nextest = self
+            .text
+            .split("        FAIL [")
+            .skip(1)
+            .find(|it| it.lines().next().unwrap().ends_with(&format!(" {test}")));
         let of_libtest = || {
             let headings = [format!("---- {test} stdout ----\n"), format!("---- {test} ----\n")];
             let section = headings.iter().find_map(|heading| self.text.split_once(heading))?.1;
@@ -125,7 +142,8 @@ impl Drop for Ran {
 
 /// The source location of a planted bug, without its column.
 pub fn planted(bug: &str) -> String {
-    let line = include_str!("../../server/src/main.rs").lines().position(|it| it.ends_with(&format!("// planted: {bug}")));
+    let line =
+        include_str!("../../server/src/main.rs").lines().position(|it| it.ends_with(&format!("// planted: {bug}")));
     format!("server/src/main.rs:{}:", line.unwrap() + 1)
 }
 

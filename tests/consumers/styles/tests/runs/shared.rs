@@ -56,7 +56,8 @@ fn a_group_that_is_not_shared_has_its_hooks_in_each_process_of_nextest() {
 #[test]
 fn a_failed_init_is_reported_once_and_no_test_passes() {
     all(3, "init_fails", |ran, group| {
-        let has_passed = |line: &str| line.contains(&format!("{group}::")) && (line.ends_with("ok") || line.contains("PASS"));
+        let has_passed =
+            |line: &str| line.contains(&format!("{group}::")) && (line.ends_with("ok") || line.contains("PASS"));
         assert!(!ran.has_passed && ran.steps() == ["init"] && !ran.text.lines().any(has_passed), "{}", ran.text);
         assert_eq!(ran.text.matches("\n  the migration has failed\n").count(), 1, "{}", ran.text);
     });
@@ -69,7 +70,9 @@ fn an_init_that_skips_fails_nothing() {
 
 #[test]
 fn a_failed_end_hook_fails_the_run() {
-    all(3, "end_fails", |ran, _| assert!(!ran.has_passed && ran.text.contains("the cleanup has failed"), "{}", ran.text));
+    all(3, "end_fails", |ran, _| {
+        assert!(!ran.has_passed && ran.text.contains("the cleanup has failed"), "{}", ran.text)
+    });
 }
 
 #[test]
@@ -86,7 +89,8 @@ fn a_crash_that_no_test_notices_fails_the_run_despite_retries() {
     for (runner, target, group) in ONCE {
         // The end hook would notice the crash, but under nextest it runs too late to fail this run.
         let filters = [&format!("{group}::a"), &format!("{group}::b"), "--retries=1"];
-        let ran = Run::start(runner, target, &filters[..if runner == Runner::Nextest { 3 } else { 2 }], 1, "unnoticed").finish();
+        let ran = Run::start(runner, target, &filters[..if runner == Runner::Nextest { 3 } else { 2 }], 1, "unnoticed")
+            .finish();
         assert!(!ran.has_passed && ran.text.contains("crashed and no test noticed"), "{}", ran.text);
     }
 }

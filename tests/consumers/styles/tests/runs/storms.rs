@@ -19,9 +19,12 @@ enum Victim {
 
 #[test]
 fn nothing_survives() {
+    // A test process without peers of its own has no keeper, and goes on after the kill of nextest.
+    peer::allow(peer::Warning::Leak);
     for runner in RUNNERS {
         for (mode, last) in [("init_hangs", "init"), ("test_hangs", "test")] {
-            let cells = [(Victim::Runner, "KILL"), (Victim::Runner, "TERM"), (Victim::Host, "KILL"), (Victim::Both, "KILL")];
+            let cells =
+                [(Victim::Runner, "KILL"), (Victim::Runner, "TERM"), (Victim::Host, "KILL"), (Victim::Both, "KILL")];
             let runs = cells.map(|cell| (cell, Run::start(runner, "hooks", &["shared::a"], 1, mode)));
             for ((victim, signal), run) in runs {
                 println!("{runner:?}, {mode}, {signal} of {victim:?}");

@@ -4,8 +4,16 @@ use peer::block_on;
 
 use crate::run::{LONG, RUNNERS, Ran, Run, Runner, executable, planted, send};
 
-const STYLES: [&str; 8] =
-    ["plain", "panics", "guarded", "on_a_thread", "in_tokio", "annotated", "annotated_guarded", "annotated_panics_on_a_thread"];
+const STYLES: [&str; 8] = [
+    "plain",
+    "panics",
+    "guarded",
+    "on_a_thread",
+    "in_tokio",
+    "annotated",
+    "annotated_guarded",
+    "annotated_panics_on_a_thread",
+];
 
 /// Runs `scenario` in all styles under both runners. Passes each test's name and run to `check`.
 fn in_all_styles(scenario: &str, check: impl Fn(&str, &Ran)) {
@@ -85,7 +93,9 @@ fn a_test_that_returns_an_exit_code_has_the_output_of_its_server() {
 #[test]
 fn a_stripped_executable_shows_the_output_as_it_arrives() {
     let copy = executable("failures").with_file_name(peer::random_name("stripped"));
-    assert!(std::process::Command::new("strip").arg("-o").args([&copy, executable("failures")]).status().unwrap().success());
+    assert!(
+        std::process::Command::new("strip").arg("-o").args([&copy, executable("failures")]).status().unwrap().success()
+    );
     let ran = Run::of(&[copy.to_str().unwrap(), "deadlock::guarded", "healthy::plain"], "").finish();
     std::fs::remove_file(copy).unwrap();
     assert!(ran.section("deadlock::guarded").expect(&ran.text).contains("request: deadlock"), "{}", ran.text);
@@ -131,7 +141,11 @@ fn an_exit_outside_the_teardown_still_fails_the_test() {
 #[test]
 fn a_probe_that_uses_up_a_server_is_named() {
     let section = other(Runner::Libtest, "probes_the_only_connection");
-    assert!(section.contains("if it serves only one connection, `Ready::Tcp` has used that up"), "{section}");
+    assert!(
+        section.contains("Connection refused")
+            && section.contains("if it serves only one connection, `Ready::Tcp` has used that up"),
+        "{section}"
+    );
 }
 
 #[test]

@@ -68,7 +68,10 @@ pub fn ask(address: &str, request: &str) -> anyhow::Result<u32> {
     }
     let limit = Some(if request == "deadlock" { Duration::from_millis(200) } else { LONG });
     match address.parse::<u16>() {
-        Ok(port) => exchange(TcpStream::connect(("127.0.0.1", port)).inspect(|it| it.set_read_timeout(limit).unwrap())?, request),
+        Ok(port) => exchange(
+            TcpStream::connect(("127.0.0.1", port)).inspect(|it| it.set_read_timeout(limit).unwrap())?,
+            request,
+        ),
         Err(_) => exchange(UnixStream::connect(address).inspect(|it| it.set_read_timeout(limit).unwrap())?, request),
     }
 }
