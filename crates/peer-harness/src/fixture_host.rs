@@ -16,13 +16,14 @@ use peer_base::util::{io_thread, threads};
 use peer_node::diag::failure;
 use peer_node::diag::panic::{self, PanicOutput};
 use peer_report::problem::Problem;
+use peer_runtime::api::verdict::Judgement;
 use peer_runtime::os::{self, ProcessHandle, processes};
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{self, Scope};
 
 use super::declare::{self, Hook};
 use super::event::{Event, Events, Note, events};
-use super::outcome::{AttemptOutcome, Peers, Remote};
+use super::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
 use super::plan::{self, Branch};
 use super::run::shared::wire::{self, Closed, Closing, Opened, Request};
 use super::run::{Cancel, Hooks, Open, Results, Surroundings, shared};
@@ -84,20 +85,34 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     let group = path.last().ok_or_else(|| io::Error::other("no test needs this hook"))?.group;
     let runs_ignored = processes::arguments(Run::own().pid).iter().any(|it| it.starts_with(b"--run-ignored"));
     let remaining = plan::members(group, runs_ignored).into_iter().collect();
-    let mut host = Host { hooks, events, groups: Vec::new(), remaining, crash: None, has_failed: false };
-    let opened = host.open(&path, init);
+    let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, crash: None, has_failed: false };
+    let opened = host.open(&path);
     let last = host.attend(opened, &inbox);
-    // A test that comes now starts another host.
-    let removed = std::fs::remove_file(shared::socket(init));
     while let Some(open) = host.groups.pop() {
         hooks.close(open, (Vec::new(), host.has_failed), &|_| None);
     }
-    match last {
-        // The send fails if the client has been killed.
-        Some((stream, closed)) => drop(wire::send(&stream, &host.news(closed))),
-        None => report::after_run(&host.events),
+    host.report_root();
+    // A test that comes after this starts another host.
+    let remove = || std::fs::remove_file(shared::socket(init));
+    let Some(Last { stream, closed, is_certain }) = last else {
+        report::after_run(&host.events);
+        return remove();
+    };
+    // A send fails if the client has been killed.
+    let closed = host.news(closed);
+    let Some((_, failure)) = closed.failures.iter().find(|(_, failure)| !is_certain && !failure.is_skip()) else {
+        return remove().inspect(|()| drop(wire::send(&stream, &closed)));
+    };
+    let _ = wire::send(&stream, &closed);
+    // Nextest may retry the test that has reported the failure. With a new fixture, that test would pass.
+    for input in &inbox {
+        match input {
+            Input::Open(_, stream) => drop(wire::send(&stream, &Opened::Refused(Box::new(failure.clone())))),
+            Input::Close { stream, .. } => stream.iter().for_each(|it| drop(wire::send(it, &Closed::default()))),
+            Input::RunEnded => break,
+        }
     }
-    removed
+    remove()
 }
 
 /// Tells the host when the run ends, and interrupts an init hook that is still running then.
@@ -123,6 +138,13 @@ fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
             (Ok(Request::Diagnose { problem, took, ago }), Some(scope)) => {
                 let _ = wire::send(stream, &diagnose(scope, problem, took, ago));
             }
+            (Ok(Request::Share { test, took, policy }), Some(scope)) => {
+                let since = Instant::now().checked_sub(took).unwrap_or(scope.since());
+                scope::settle_fully(scope);
+                io_thread::handle().block_on(scope.finish_crashes());
+                scope.adopt_policy(&test, since, policy);
+                let _ = wire::send(stream, &());
+            }
             (Ok(Request::Close(closing)), _) => break (closing, Some(Arc::clone(stream))),
             _ => break (Closing { tests: Vec::new(), has_failed: true, is_last: false }, None),
         }
@@ -145,7 +167,16 @@ fn diagnose(scope: &Scope, problem: Problem, took: Duration, ago: Duration) -> R
     Remote::from(outcome.into_attempt()).during(took, age)
 }
 
+/// The client after which the group closes, and its reply so far.
+struct Last {
+    stream: Arc<UnixStream>,
+    closed: Closed,
+    /// Whether the client knows that no other test will come.
+    is_certain: bool,
+}
+
 struct Host<'a> {
+    init: &'static Hook,
     hooks: Hooks<'a>,
     events: Events,
     /// The shared groups around this one, and then this one.
@@ -159,7 +190,8 @@ struct Host<'a> {
 
 impl Host<'_> {
     /// Opens the last group of `path`.
-    fn open(&mut self, path: &[&Branch], init: &'static Hook) -> Opened {
+    fn open(&mut self, path: &[&Branch]) -> Opened {
+        let init = self.init;
         let factor = Settings::default().or_environment().ok().and_then(|settings| settings.factor).unwrap_or(1.0);
         let mut around = Surroundings::of_run(factor);
         for (at, branch) in path.iter().enumerate() {
@@ -188,9 +220,8 @@ impl Host<'_> {
         Opened::Refused(Box::new(failure.map_or_else(|| AttemptOutcome::default().into_attempt().into(), |it| it.1)))
     }
 
-    /// Serves the clients until the group must close. Returns the last client and its reply so far, unless the run has
-    /// ended.
-    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<(Arc<UnixStream>, Closed)> {
+    /// Serves the clients until the group must close. Returns `None` if the run has ended.
+    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<Last> {
         let (mut clients, mut hosts, mut has_run_ended) = (0_usize, 0_usize, false);
         while !has_run_ended || hosts > 0 {
             // A send fails if the client has been killed, which its own thread reports.
@@ -204,10 +235,10 @@ impl Host<'_> {
                 }
                 Input::Close { closing, is_host, stream } => {
                     (clients, hosts) = (clients - 1, hosts - usize::from(is_host));
-                    let closed = self.leave(&closing);
+                    let closed = self.leave(&closing, clients == hosts);
                     match stream {
                         Some(stream) if closing.is_last || clients == 0 && self.remaining.is_empty() => {
-                            return Some((stream, closed));
+                            return Some(Last { stream, closed, is_certain: closing.is_last });
                         }
                         stream => stream.into_iter().for_each(|stream| drop(wire::send(&stream, &closed))),
                     }
@@ -219,13 +250,16 @@ impl Host<'_> {
     }
 
     /// Returns what a client that leaves must report. Nextest's verdict is that of its tests, so a crash must fail one of
-    /// them, and again if that test is retried.
-    fn leave(&mut self, Closing { tests, has_failed, is_last }: &Closing) -> Closed {
+    /// them, and again if that test is retried. Unless the test `is_alone`, a running test may still allow the crash.
+    fn leave(&mut self, Closing { tests, has_failed, is_last }: &Closing, is_alone: bool) -> Closed {
         self.has_failed |= has_failed;
         if tests.is_empty() || *is_last {
             return Closed::default();
         }
-        self.groups.last_mut().into_iter().for_each(|open| self.hooks.report_incidents(open));
+        if is_alone {
+            self.groups.last_mut().into_iter().for_each(|open| self.hooks.report_incidents(open));
+            self.report_root();
+        }
         let mut closed = self.news(Closed::default());
         match &self.crash {
             _ if !closed.failures.is_empty() => self.crash = Some((closed.failures.clone(), tests.clone())),
@@ -237,6 +271,15 @@ impl Host<'_> {
             self.remaining.retain(|test| !tests.contains(test));
         }
         closed
+    }
+
+    /// Reports the crashes of the peers that belong to this process, and not to the group.
+    fn report_root(&self) {
+        io_thread::handle().block_on(scope::root().finish_crashes());
+        let failures = scope::root().incidents().settle(|it| !matches!(it.verdict, Judgement::Fails(_)));
+        if let Some(problem) = Consequences::of(failures, Ended::Passed).problem {
+            self.hooks.refuse(self.init, problem);
+        }
     }
 
     /// Adds the results and the notes that the hooks have produced since the last call.

@@ -36,7 +36,7 @@ use self::lineage::{Founder, Owner, Relation};
 use self::role::Role;
 use self::running::PlainTest;
 use super::concurrent::{self, Presence};
-use super::declare::BodyError;
+use super::declare::{BodyError, TESTS};
 use super::event::Note;
 use super::{ending, outcome, report};
 
@@ -115,14 +115,30 @@ fn begin(founder: &Founder, role: Role) {
 }
 
 fn loan() -> Option<Loan> {
-    let Relation::Descendant(owner, threads) = lineage::relation() else { return None };
+    let (owner, thread) = match lineage::relation() {
+        Relation::Descendant(owner, thread) => (owner, thread),
+        Relation::Unknown => {
+            warn_if_not_followed();
+            return None;
+        }
+        _ => return None,
+    };
     let scope = inherited(&owner).filter(Scope::is_test)?;
     let own = match owner {
         Owner::Founder(founder) => founder.presence.lock().as_ref().map(Presence::lifetime),
         Owner::Scope(_) => None,
     };
     let other_tests = concurrent::others(&scope, own.as_ref(), thread::may_have_libtest());
-    (!other_tests.is_empty()).then_some(Loan { threads, other_tests })
+    (!other_tests.is_empty()).then_some(Loan { thread, other_tests })
+}
+
+fn warn_if_not_followed() {
+    static WARNED: Once = Once::new();
+    if !lineage::is_following() && !TESTS.is_empty() && std::thread::current().name() != Some("main") {
+        let text = "in this build, a thread does not belong to the test that has started it, so its peers, ports and \
+            directory last until the executable exits; pass the test's `peer::scope()` to it, and call `enter()` there";
+        WARNED.call_once(|| report::print_note("", &Note::Caveat(text.to_owned())));
+    }
 }
 
 fn warn_of_unrecognised_libtest() {

@@ -6,7 +6,7 @@ use std::sync::{LazyLock, OnceLock};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{name, threads};
-use peer_report::verdict::ShouldPanic;
+use peer_report::verdict::{ShouldPanic, SkippedBy, TestVerdict};
 use peer_runtime::os;
 
 use super::declare::{self, Repeat, TESTS, Test};
@@ -118,6 +118,12 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
         ShouldPanic::Yes => Some("skipped"),
         ShouldPanic::With(expected) => Some(expected),
     };
+    let deciding = deciding.and_then(|deciding| match deciding.as_ref().map(|it| &it.verdict) {
+        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => {
+            Err(format!("the test did not run, because a node of `{hook}` went down; its report follows at the exit"))
+        }
+        _ => Ok(deciding),
+    });
     match (deciding, expected) {
         (Err(why), None) => panic!("peer: {why}"),
         // A panic could make libtest pass this `#[should_panic]` test, so fail it by returning.

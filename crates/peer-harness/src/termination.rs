@@ -27,6 +27,9 @@ pub(crate) fn before_death(step: fn()) {
 }
 
 pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
+    if !cfg!(feature = "harness") {
+        return Cancel::default();
+    }
     // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
     // terminates libtest at once.
     let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };

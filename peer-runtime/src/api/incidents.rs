@@ -158,7 +158,12 @@ impl Incidents {
     pub(crate) fn returned(&self, teardown: Option<ServerDrop>) {
         let end = &mut self.list.lock().end;
         end.returned.get_or_insert_with(Instant::now);
-        end.teardowns.extend(teardown);
+        end.teardowns.extend(teardown.map(|first| (first, Instant::now())));
+    }
+
+    /// Records that `node` outlives the scope, so that no teardown excuses its crash.
+    pub(crate) fn spare(&self, node: &Arc<str>) {
+        self.list.lock().end.teardowns.iter_mut().for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
     }
 
     /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.

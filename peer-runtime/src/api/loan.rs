@@ -12,20 +12,20 @@ pub type Lifetime = watch::Receiver<()>;
 /// The circumstances in which a thread took a peer, the directory or a port from the scope that it had inherited.
 #[derive(Clone, Debug)]
 pub struct Loan {
-    /// The thread that the test itself has started, together with the descendants of that thread.
-    pub threads: Lifetime,
+    /// The thread that has taken it.
+    pub thread: Lifetime,
     /// The other tests that were running.
     pub other_tests: Vec<Lifetime>,
 }
 
 impl Loan {
-    /// Waits until the threads have exited. Those of a pool outlive the test.
-    pub(crate) async fn threads_ended(&self) {
-        ended(&self.threads).await;
+    /// Waits until the thread has exited. That of a pool outlives the test.
+    pub(crate) async fn thread_ended(&self) {
+        ended(&self.thread).await;
     }
 
-    pub(crate) fn has_threads(&self) -> bool {
-        self.threads.has_changed().is_ok()
+    pub(crate) fn has_thread(&self) -> bool {
+        self.thread.has_changed().is_ok()
     }
 
     pub(crate) async fn other_tests_ended(&self) {
@@ -43,7 +43,7 @@ async fn ended(lifetime: &Lifetime) {
 /// The loans of one scope.
 #[derive(Default)]
 pub(crate) struct Loans {
-    /// One loan for each group of threads.
+    /// One loan for each thread.
     pub(crate) open: Mutex<Vec<Loan>>,
     pub(crate) is_closing: AtomicBool,
     /// Whether the directory and the ports must last until the process exits.
@@ -54,7 +54,7 @@ impl Loans {
     pub(crate) fn add(&self, loan: Option<Loan>) {
         let Some(loan) = loan else { return };
         let mut open = self.open.lock();
-        open.retain(|known| known.has_threads() && !known.threads.same_channel(&loan.threads));
+        open.retain(|known| known.has_thread() && !known.thread.same_channel(&loan.thread));
         open.push(loan);
     }
 

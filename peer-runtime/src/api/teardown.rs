@@ -12,6 +12,9 @@ use peer_base::util::mutex::Mutex;
 /// The longest pause between two drops of a teardown, and between its last drop and the end of the test.
 pub(crate) const GAP: Duration = Duration::from_secs(1);
 
+/// How long a series waits for a dropped peer to go down. The peer may have ignored a signal.
+const LONGEST_STOP: Duration = Duration::from_secs(30);
+
 /// The harness's record of the peers before a drop.
 pub type View = Arc<dyn Any + Send + Sync>;
 
@@ -20,14 +23,14 @@ pub type View = Arc<dyn Any + Send + Sync>;
 pub(crate) struct ServerDrop {
     pub(crate) node: Arc<str>,
     pub(crate) at: Instant,
-    /// The peers that had already begun to exit.
-    pub(crate) exiting: Vec<Arc<str>>,
+    /// The peers that had already begun to exit, and those that outlive the test.
+    pub(crate) exempt: Vec<Arc<str>>,
 }
 
 impl ServerDrop {
     /// Whether what `node` did at the time `at` may follow from this drop.
     pub(crate) fn may_explain(&self, node: &str, at: Instant) -> bool {
-        at > self.at && !self.exiting.iter().any(|name| **name == *node)
+        at > self.at && !self.exempt.iter().any(|name| **name == *node)
     }
 }
 
@@ -57,7 +60,8 @@ impl Teardown {
     /// Returns the series that is going on at `now`.
     pub(crate) fn series(&self, now: Instant) -> Series {
         let state = self.0.lock();
-        let goes_on = !state.ending.is_empty() || state.last.is_some_and(|last| now < last + GAP);
+        let pause = if state.ending.is_empty() { GAP } else { LONGEST_STOP };
+        let goes_on = state.last.is_some_and(|last| now < last + pause);
         if goes_on { state.series.clone() } else { Series::default() }
     }
 
@@ -110,7 +114,7 @@ mod tests {
 
     fn after_drop(at: Instant) -> Teardown {
         let teardown = Teardown::default();
-        let server = Some(ServerDrop { node: "leader".into(), at, exiting: Vec::new() });
+        let server = Some(ServerDrop { node: "leader".into(), at, exempt: Vec::new() });
         teardown.add(Series { server, view: None }, Some("leader"), at);
         teardown
     }
@@ -124,6 +128,12 @@ mod tests {
         teardown.peer_is_down("follower", start + 2 * slow);
         assert!(teardown.series(start + slow + GAP / 2).server.is_some());
         assert!(teardown.series(start + slow + GAP).server.is_none());
+    }
+
+    #[test]
+    fn a_peer_that_never_goes_down_does_not_keep_the_series_open() {
+        let start = Instant::now();
+        assert!(after_drop(start).series(start + LONGEST_STOP).server.is_none());
     }
 
     #[test]

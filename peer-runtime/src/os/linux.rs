@@ -23,7 +23,7 @@ pub use limits::read_limits;
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;
 pub(crate) use machine::{available_memory, awaits_crash_signal, is_dumping_core, out_of_memory_kills};
-pub use parent::stderr_of_parent;
+pub use parent::{stderr_of, stderr_of_parent};
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};
 pub(crate) use ports::{ephemeral_ports, is_listed_for_udp, reserved_ports};

@@ -26,7 +26,7 @@ use crate::faults::session::OnLost;
 use crate::origin::{self, ScopedNames, Start};
 use crate::resources::Resources;
 
-mod ending;
+pub(super) mod ending;
 mod explorations;
 mod records;
 

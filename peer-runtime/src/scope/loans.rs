@@ -17,6 +17,9 @@ use crate::origin::Start;
 /// therefore still exiting.
 const THREADS_EXIT: Duration = Duration::from_millis(500);
 
+/// How long an ending test waits for the starts that its threads may be running for other tests.
+const STARTS: Duration = Duration::from_secs(30);
+
 impl Scope {
     /// Whether the threads that the test has started still belong to this scope.
     pub fn has_threads(&self) -> bool {
@@ -43,12 +46,12 @@ impl Scope {
         self.0.loans.is_closing.store(true, Ordering::SeqCst);
         let (mut open, deadline) = (std::mem::take(&mut *self.0.loans.open.lock()), Deadline::after(THREADS_EXIT));
         for loan in &open {
-            io_thread::within(deadline, loan.threads_ended()).await;
+            io_thread::within(deadline, loan.thread_ended()).await;
         }
-        open.retain(Loan::has_threads);
+        open.retain(Loan::has_thread);
         if !open.is_empty() {
             self.0.loans.outlast_test.store(true, Ordering::SeqCst);
-            self.0.peers.started().await;
+            io_thread::within(Deadline::after(STARTS), self.0.peers.started()).await;
         }
         let spared = self.0.peers.spare_loans();
         if !open.is_empty() || !spared.is_empty() {

@@ -142,7 +142,7 @@ impl Peers {
     pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
         let spare = |entry: &mut PeerEntry| {
             let identity = &entry.peer.current().identity;
-            let loan = identity.loan().filter(|loan| loan.has_threads() || entry.is_held())?;
+            let loan = identity.loan().filter(|loan| loan.has_thread() || entry.is_held())?;
             entry.survives = true;
             Some((Arc::clone(&identity.name), loan))
         };

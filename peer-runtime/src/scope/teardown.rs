@@ -39,6 +39,10 @@ impl Scope {
             // The caller may be a thread-local destructor, in which waiting with tokio panics.
             let look = || threads::run_apart("peer-drop", move || scope.before_drop(&peer, earlier, is_failing));
             series = self.time_off().during(look).unwrap_or(series);
+        } else if is_running {
+            // A panic that follows from an earlier drop must not pass for a failure of this stop.
+            let peer = Arc::clone(peer);
+            threads::run_apart("peer-drop", move || io_thread::handle().block_on(origin::come_to_rest(&[&peer])));
         }
         teardown.add(series, is_running.then_some(&peer.identity.name), Instant::now());
         // The peer may have gone down before the series knew of it.
@@ -62,8 +66,8 @@ impl Scope {
             linked.iter().filter(|it| is_failing || !Arc::ptr_eq(it, dropped)).map(Arc::as_ref).collect();
         io_thread::handle().block_on(origin::come_to_rest(&awaited));
         let exiting = linked.iter().filter(|peer| origin::look_for_end(peer) || Arc::ptr_eq(peer, dropped));
-        let exiting = exiting.map(|peer| Arc::clone(&peer.identity.name)).collect();
-        let server = ServerDrop { node: Arc::clone(&dropped.identity.name), at: Instant::now(), exiting };
+        let exempt = exiting.map(|peer| Arc::clone(&peer.identity.name)).collect();
+        let server = ServerDrop { node: Arc::clone(&dropped.identity.name), at: Instant::now(), exempt };
         self.incidents().dropped(&server);
         Series { server: Some(server), view }
     }
@@ -71,6 +75,11 @@ impl Scope {
     /// Records that the code of the test has returned, so that the drops just before were its teardown.
     pub fn end_teardown(&self) {
         self.incidents().returned(self.0.teardown.finish(Instant::now()));
+    }
+
+    /// Records that the latest drops were no teardown, because the other peers are still to be used.
+    pub fn skip_teardown(&self) {
+        self.0.teardown.take(Instant::now());
     }
 
     /// Takes the view of the peers before the teardown.

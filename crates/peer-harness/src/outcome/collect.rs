@@ -69,8 +69,8 @@ impl Failure<'_> {
 
     fn exits(&self) -> Vec<Exit> {
         let linked = self.scope.and_outer().flat_map(|scope| scope.incidents().exits());
-        let linked: Vec<_> =
-            linked.filter(|exit| exit.may_explain(self.at) && !self.is_in_teardown(&exit.node, exit.at)).collect();
+        let is_own = |exit: &UnexpectedExit| exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at);
+        let linked: Vec<_> = linked.filter(|exit| exit.may_explain(self.at) && is_own(exit)).collect();
         // A client whose exits the test ignores often fails first when its server crashes.
         let has_crash = linked.iter().any(|exit| exit.is_crash() && !exit.is_ignored());
         let linked = linked.iter().map(|exit| {

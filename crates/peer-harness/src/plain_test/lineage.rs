@@ -25,6 +25,8 @@ thread_local! {
     static LINEAGE: RefCell<Option<Lineage>> = const { RefCell::new(None) };
 }
 
+static HAS_SEEN_SPAWN: AtomicBool = AtomicBool::new(false);
+
 enum Lineage {
     Main,
     Founder(Founding),
@@ -61,8 +63,8 @@ pub(super) enum Owner {
 
 struct Descendant {
     owner: Owner,
-    /// Shared by the thread that the owner has started, and by its descendants.
-    threads: Arc<watch::Sender<()>>,
+    /// Dropped when the thread exits.
+    thread: watch::Sender<()>,
     /// The functions that were running when this thread and its ancestors were started.
     sites: BTreeSet<usize>,
     is_of_static: OnceCell<bool>,
@@ -83,15 +85,21 @@ pub(crate) fn follow_threads() {
     os::on_spawn(prologue);
 }
 
+/// Whether threads can be followed in this executable. The answer is valid once a thread has been started.
+pub(super) fn is_following() -> bool {
+    HAS_SEEN_SPAWN.load(Ordering::Relaxed)
+}
+
 /// Runs on a thread that is starting another one.
 fn prologue() -> Option<Prologue> {
+    HAS_SEEN_SPAWN.store(true, Ordering::Relaxed);
     if threads::is_spawning_own() {
         return None;
     }
-    let first = |owner| (owner, Arc::new(watch::channel(()).0), BTreeSet::new());
+    let first = |owner| (owner, BTreeSet::new());
     let inherited = LINEAGE.try_with(|own| match (scope::entered(), &*own.borrow()) {
         (Some(scope), _) => Ok(first(Owner::Scope(scope))),
-        (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), Arc::clone(&own.threads), own.sites.clone())),
+        (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), own.sites.clone())),
         (None, Some(Lineage::Founder(Founding(own)))) if !own.is_annotated.load(Ordering::SeqCst) => {
             own.record_name();
             Ok(first(Owner::Founder(Arc::clone(own))))
@@ -99,9 +107,14 @@ fn prologue() -> Option<Prologue> {
         (None, own) => Err(matches!(own, Some(Lineage::Main))),
     });
     let lineage = match inherited.ok()? {
-        Ok((owner, threads, mut sites)) => {
+        Ok((owner, mut sites)) => {
             sites.extend(callers());
-            Lineage::Descendant(Descendant { owner, threads, sites, is_of_static: OnceCell::new() })
+            Lineage::Descendant(Descendant {
+                owner,
+                thread: watch::channel(()).0,
+                sites,
+                is_of_static: OnceCell::new(),
+            })
         }
         Err(true) => Lineage::Founder(Founding::new()),
         Err(false) => return None,
@@ -126,11 +139,11 @@ impl Founder {
 pub(super) fn relation() -> Relation {
     let relation = LINEAGE.try_with(|own| match &*own.borrow() {
         Some(Lineage::Founder(Founding(own))) => Relation::Founder(Arc::clone(own)),
-        Some(Lineage::Descendant(Descendant { owner, threads, sites, is_of_static })) => {
+        Some(Lineage::Descendant(Descendant { owner, thread, sites, is_of_static })) => {
             let find = || name_contains(&Vec::from_iter(sites.iter().copied()), INITIALIZES_STATIC);
             match is_of_static.get_or_init(find) {
                 true => Relation::OfStatic,
-                false => Relation::Descendant(owner.clone(), threads.subscribe()),
+                false => Relation::Descendant(owner.clone(), thread.subscribe()),
             }
         }
         Some(Lineage::Main) | None => Relation::Unknown,

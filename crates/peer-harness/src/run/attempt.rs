@@ -124,6 +124,7 @@ pub(super) fn run(
     teardown.keep_files_of_failure();
     let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
     let conclusion = teardown.worker.conclude(why);
+    around.hosts.iter().for_each(|host| host.share_policy(&scope));
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     apply(test, &mut outcome, conclusion, sink);

@@ -21,7 +21,7 @@ use crate::declare::{Fixtures, Hook};
 use crate::event::{EventSink, Note, UnitKind};
 use crate::outcome::{AttemptOutcome, Ended};
 use crate::plan::Branch;
-use crate::running;
+use crate::{runner, running};
 
 /// Runs hooks, and reports those that do not pass.
 #[derive(Clone, Copy)]
@@ -89,6 +89,10 @@ impl Hooks<'_> {
         match branch.init.and_then(|init| Some((init, init.shared?()))) {
             Some((init, codec)) => {
                 let _registered = running::register(&init.path());
+                if runner::is_process_per_test() && !Run::own().outlives_this_process() {
+                    let text = "nextest is not an ancestor of this process, so each test runs this shared hook itself";
+                    self.sink.note(&init.path(), Note::Caveat(text.to_owned()));
+                }
                 let (client, opened) = Client::open(init, test, self.cancel).map_err(|why| self.refuse(init, why))?;
                 let failed = match opened {
                     Opened::Ready(bytes) => match (codec.decode)(&bytes) {

@@ -18,9 +18,12 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
+use peer_runtime::api::warning::Policy;
 use peer_runtime::os::{self, loader, processes};
+use peer_runtime::process::client;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
+use peer_runtime::scope::Scope;
 use rustix::fs::{FlockOperation, flock};
 use serde::de::DeserializeOwned;
 
@@ -35,6 +38,8 @@ const DIAGNOSIS: Duration = Duration::from_secs(60);
 /// The beginning of the names of the hosts' sockets.
 const SOCKET: &str = "fixture-";
 
+const LOST: &str = "the process that runs the shared fixture has ended or does not answer";
+
 #[derive(Debug)]
 pub(crate) struct Client {
     stream: Mutex<UnixStream>,
@@ -47,7 +52,11 @@ impl Client {
     pub(super) fn open(init: &Hook, test: Option<String>, cancel: &Cancel) -> Result<(Self, Opened), Problem> {
         loop {
             let not_run = |error| Problem::NotRun(format!("the process of the shared fixture did not start: {error}"));
-            let (stream, child) = connect(init).map_err(not_run)?;
+            client::end_with_runner().map_err(not_run)?;
+            let (stream, child) = connect(init).map_err(|error| match error.kind() {
+                io::ErrorKind::ConnectionRefused => Problem::error(LOST),
+                _ => not_run(error),
+            })?;
             let (copy, is_new) = (stream.try_clone().map_err(not_run)?, child.is_some());
             // The shutdown fails if the host has exited.
             let _interrupts = cancel.subscribe(move || drop(copy.shutdown(Shutdown::Both)));
@@ -79,12 +88,24 @@ impl Client {
 
     pub(super) fn close(&self, closing: Closing) -> Result<Closed, Problem> {
         let is_last = closing.is_last;
-        let closed = self.ask(&Request::Close(closing), None).map_err(|_| self.lost())?;
-        if let Some(child) = self.child.lock().as_mut().filter(|_| is_last) {
-            // The wait fails if a test has reaped the host.
-            let _ = child.wait();
+        let closed: Closed = self.ask(&Request::Close(closing), None).map_err(|_| self.lost())?;
+        // The wait fails if a test has reaped the host.
+        match self.child.lock().as_mut().filter(|_| is_last).map(Child::wait) {
+            Some(Ok(status)) if !status.success() && closed.failures.is_empty() => {
+                Err(Problem::error(format!("the process of the shared fixture has failed ({status})")))
+            }
+            _ => Ok(closed),
         }
-        Ok(closed)
+    }
+
+    /// Applies the policy of a test also to what the fixture's peers did during that test.
+    pub(super) fn share_policy(&self, test: &Scope) {
+        let policy = test.incidents().policy();
+        if policy != Policy::default() {
+            let request = Request::Share { test: test.name().to_owned(), took: test.since().elapsed(), policy };
+            // The loss of the host is reported when the client closes.
+            let _ = self.ask::<()>(&request, Some(DIAGNOSIS));
+        }
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {
@@ -97,7 +118,7 @@ impl Client {
     fn lost(&self) -> Problem {
         let status = self.child.lock().as_mut().and_then(|child| child.try_wait().ok()?);
         let status = status.map(|status| format!(" ({status})")).unwrap_or_default();
-        Problem::error(format!("the process that runs the shared fixture has ended or does not answer{status}"))
+        Problem::error(format!("{LOST}{status}"))
     }
 }
 
@@ -108,7 +129,7 @@ pub(crate) fn socket(init: &Hook) -> PathBuf {
     user_dir::path().join(format!("{SOCKET}{:016x}", hasher.finish()))
 }
 
-/// Connects to the host, and starts it if there is none.
+/// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
 fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
     let (directory, socket) = (user_dir::path(), socket(init));
     user_dir::open(&directory)?;
@@ -117,7 +138,10 @@ fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
     }
     let lock = File::create(directory.join("fixtures"))?;
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
-    let connected = UnixStream::connect(&socket).map(|stream| (stream, None)).or_else(|_| {
+    let connected = UnixStream::connect(&socket).map(|stream| (stream, None)).or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            return Err(error);
+        }
         remove_stale_sockets(&directory);
         let listener = UnixListener::bind(&socket)?;
         Ok((UnixStream::connect(&socket)?, Some(start(init, listener)?)))
@@ -132,7 +156,7 @@ fn remove_stale_sockets(directory: &Path) {
     let all = fs::read_dir(directory).into_iter().flatten().flatten();
     for socket in all.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(SOCKET.as_bytes())) {
         if UnixStream::connect(socket.path()).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-            // A socket that cannot be removed does no harm, unless it is the one to bind.
+            // A socket that cannot be removed does no harm.
             let _ = fs::remove_file(socket.path());
         }
     }
@@ -142,7 +166,7 @@ fn start(init: &Hook, listener: UnixListener) -> io::Result<Child> {
     let run = Run::own();
     // Nextest reports a test as leaky if its output stays open.
     let output = || match run.outlives_this_process() {
-        true => Ok(os::stderr_of_parent().map_or_else(Stdio::null, Stdio::from)),
+        true => Ok(os::stderr_of(run.pid).map_or_else(Stdio::null, Stdio::from)),
         false => io::stderr().as_fd().try_clone_to_owned().map(Stdio::from),
     };
     let mut command = Command::new(processes::own_executable());

@@ -78,6 +78,8 @@ struct Task {
     /// A notification asks the job to report the source location at which it is waiting.
     look: Arc<Notify>,
     is_last: bool,
+    /// Whether the job is an init hook, whose peers are used after it has returned.
+    is_init: bool,
     poller: Poller,
     should_panic: bool,
 }
@@ -218,7 +220,9 @@ impl Worker {
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
-        let task = Task { number: self.number, job, stop, look, is_last, poller, should_panic: self.should_panic };
+        let is_init = purpose == Purpose::Work;
+        let task =
+            Task { number: self.number, job, stop, look, is_init, is_last, poller, should_panic: self.should_panic };
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
             Some(Ok(())) => self.wait(limit, purpose),
             unsent => {
@@ -274,7 +278,7 @@ impl Worker {
     fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
         let mut deadline = Deadline::of_user(limit);
         let mut expired = Problem::TimedOut(limit);
-        let (mut is_ending, mut time_off) = (false, self.scope.time_off().total());
+        let (mut is_ending, mut granted) = (false, self.scope.time_off().total());
         loop {
             if is_ending {
                 // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
@@ -300,11 +304,12 @@ impl Worker {
                 }
                 Ok(event) => self.note(event),
                 Err(_) => {
-                    let before = std::mem::replace(&mut time_off, self.scope.time_off().total());
-                    if time_off == before || !matches!(expired, Problem::TimedOut(_)) {
+                    let owed = self.scope.time_off().total().saturating_sub(granted);
+                    if owed.is_zero() || !matches!(expired, Problem::TimedOut(_)) {
                         return Err(expired);
                     }
-                    deadline = Deadline::after((time_off - before).max(LEAST_EXTENSION));
+                    granted += owed.max(LEAST_EXTENSION);
+                    deadline = Deadline::after(owed.max(LEAST_EXTENSION));
                 }
             }
         }
@@ -408,7 +413,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
     match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
-            while let Ok(Task { number, job, stop, look, is_last, poller, should_panic }) = queue.recv() {
+            while let Ok(Task { number, job, stop, look, is_init, is_last, poller, should_panic }) = queue.recv() {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
                     drive(&runtime, async {
@@ -422,7 +427,10 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                         }
                     })
                 }));
-                scope.end_teardown();
+                match result {
+                    Ok(Ok(_)) if is_init => scope.skip_teardown(),
+                    _ => scope.end_teardown(),
+                }
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
                 let outline = result.as_ref().err().map(Raised::outline);
                 if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {

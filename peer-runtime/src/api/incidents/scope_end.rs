@@ -28,9 +28,10 @@ pub(super) struct ScopeEnd {
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
     /// When the code of the test first returned.
     pub(super) returned: Option<Instant>,
-    /// The latest drops of servers, and those that turned out to begin a teardown.
+    /// The latest drops of servers.
     drops: VecDeque<ServerDrop>,
-    pub(super) teardowns: Vec<ServerDrop>,
+    /// The drops that turned out to begin a teardown, each with the end of that teardown.
+    pub(super) teardowns: Vec<(ServerDrop, Instant)>,
     /// The first wait of each node that the end of the scope has failed.
     broken_waits: HashMap<String, BrokenWait>,
 }
@@ -64,14 +65,18 @@ impl ScopeEnd {
     }
 
     pub(super) fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
-        self.teardowns.iter().any(|teardown| teardown.may_explain(node, at))
+        self.teardowns_until(at).any(|teardown| teardown.may_explain(node, at))
+    }
+
+    fn teardowns_until(&self, at: Instant) -> impl Iterator<Item = &ServerDrop> {
+        self.teardowns.iter().filter(move |(_, end)| at < *end + GAP).map(|(first, _)| first)
     }
 
     /// Returns what the test dropped just before a peer exited with a status of its own.
     pub(super) fn dropped_before(&self, incident: &Incident) -> Option<Dropped> {
         let Incident::Exit(exit) = incident else { return None };
         let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
-        let server = self.teardowns.iter().chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
+        let server = self.teardowns_until(exit.at).chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
         let is_returning = self.returned.is_some_and(|returned| returned < exit.at + RETURNING);
         match server {
             _ if exit.ending.exit.is_trap() => None,

@@ -38,6 +38,10 @@ pub fn observe_tests(_: fn(std::fmt::Arguments<'_>, fn(std::fmt::Arguments<'_>))
     false
 }
 
+pub fn stderr_of(_: u32) -> Option<std::fs::File> {
+    None
+}
+
 pub fn stderr_of_parent() -> Option<std::fs::File> {
     None
 }

@@ -50,6 +50,11 @@ pub fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
 
+/// Makes this process end with its test runner, even if it starts no peer.
+pub fn end_with_runner() -> io::Result<()> {
+    runner().map_or(Ok(()), |_| Keeper::current().map(drop))
+}
+
 /// Set when this process is shutting down cleanly after an interrupt.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use peer_node::api::codec;
 use peer_report::problem::Problem;
+use peer_runtime::api::warning::Policy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,8 @@ pub(crate) enum Request {
     Open { test: Option<String> },
     /// A test that began `took` ago has failed `ago`. The reply is a [`Remote`].
     Diagnose { problem: Problem, took: Duration, ago: Duration },
+    /// A test that began `took` ago has ended with this policy. The reply is `()`.
+    Share { test: String, took: Duration, policy: Policy },
     /// The last request. The reply is [`Closed`].
     Close(Closing),
 }

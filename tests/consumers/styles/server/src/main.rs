@@ -46,6 +46,7 @@ fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
         // SAFETY: none. This is the planted crash.
         "segv" => unsafe { std::ptr::without_provenance_mut::<u8>(8).write_volatile(1) }, // planted: segv
         "panic" => panic!("no such note"),                                                // planted: panic
+        "exit" => std::process::exit(3),
         "deadlock" => {
             let first = NOTES.lock().unwrap();
             let second = NOTES.lock().unwrap(); // planted: deadlock

@@ -76,6 +76,35 @@ fn a_failed_end_hook_fails_the_run() {
 }
 
 #[test]
+fn a_failed_end_hook_fails_the_run_despite_retries() {
+    let ran = Run::start(Runner::Nextest, "hooks", &["shared", "--retries=2"], 1, "end_fails").finish();
+    assert!(!ran.has_passed && ran.steps() == ["init", "test", "test", "end"], "{}", ran.text);
+}
+
+#[test]
+fn the_death_of_the_host_fails_the_later_tests() {
+    let ran = Run::start(Runner::Nextest, "hooks", &["shared::a", "shared::b"], 1, "host_dies").finish();
+    assert!(ran.section("groups::shared::b").expect(&ran.text).contains("shared fixture has ended"), "{}", ran.text);
+    assert_eq!(ran.steps(), ["init", "test"]);
+}
+
+#[test]
+fn a_guard_in_the_init_hook_excuses_no_crash() {
+    for (runner, target, group) in ONCE {
+        let ran = Run::start(runner, target, &[&format!("guarded_{}", &group[..1])], 1, "").finish();
+        assert!(!ran.has_passed && ran.text.contains("crashed and no test noticed"), "{}", ran.text);
+    }
+}
+
+#[test]
+fn a_test_may_allow_the_crash_of_a_shared_server() {
+    for (runner, target, _) in &ONCE[1..] {
+        let ran = Run::start(*runner, target, &["crashing"], 2, "").finish();
+        assert!(ran.has_passed, "{}", ran.text);
+    }
+}
+
+#[test]
 fn a_crash_heads_the_report_of_the_test_that_it_broke() {
     all(1, "segv", |ran, group| {
         let section = ran.section(&format!("groups::{group}::b")).expect(&ran.text);

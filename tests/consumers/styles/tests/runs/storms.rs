@@ -19,8 +19,6 @@ enum Victim {
 
 #[test]
 fn nothing_survives() {
-    // A test process without peers of its own has no keeper, and goes on after the kill of nextest.
-    peer::allow(peer::Warning::Leak);
     for runner in RUNNERS {
         for (mode, last) in [("init_hangs", "init"), ("test_hangs", "test")] {
             let cells =

@@ -1,6 +1,7 @@
 //! Groups with hooks. Two executables include this file.
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use peer::prelude::*;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,7 @@ use crate::support::{self, Guard, Server, record};
 struct Notes {
     address: String,
     prepared: PathBuf,
+    host: u32,
 }
 
 impl Notes {
@@ -18,7 +20,7 @@ impl Notes {
         let (server, prepared) = (Server::start(Guard::None, &[]), priv_dir()?.join("data"));
         std::fs::create_dir_all(prepared.join("empty"))?;
         record(&format!("init {} {}", server.peer.os_pid().unwrap(), std::process::id()));
-        Ok(Self { address: server.address.clone(), prepared })
+        Ok(Self { address: server.address.clone(), prepared, host: std::process::id() })
     }
 
     fn ping(&self, who: &str) {
@@ -64,6 +66,7 @@ macro_rules! group {
                 match &*std::env::var("STYLES_MODE").unwrap_or_default() {
                     "segv" | "unnoticed" => drop(support::ask(&notes.address, "segv").unwrap_err()),
                     "deadlock" => drop(support::ask(&notes.address, "deadlock")?),
+                    "host_dies" => drop(Command::new("sh").args(["-c", &format!("kill -KILL {}", notes.host)]).status()),
                     "test_hangs" => std::thread::park(),
                     _ => {}
                 }
@@ -89,6 +92,48 @@ macro_rules! group {
 
 group!(local, init_per_group);
 group!(shared, init_per_group(shared));
+
+macro_rules! guarded {
+    ($name:ident, $init:meta) => {
+        #[peer_group]
+        mod $name {
+            use super::*;
+
+            #[$init]
+            fn start() -> peer::Result<Notes> {
+                let notes = Notes::start();
+                let _temporary = Server::start(Guard::Kill, &[]);
+                notes
+            }
+
+            #[peer_test]
+            fn a(notes: &Notes) {
+                support::ask(&notes.address, "exit").unwrap_err();
+            }
+        }
+    };
+}
+
+guarded!(guarded_l, init_per_group);
+guarded!(guarded_s, init_per_group(shared));
+
+#[peer_group]
+mod crashing {
+    use super::*;
+
+    #[init_per_group(shared)]
+    fn start() -> peer::Result<Notes> {
+        Notes::start()
+    }
+
+    #[peer_test(crashes = "ignore")]
+    fn a(notes: &Notes) {
+        support::ask(&notes.address, "segv").unwrap_err();
+    }
+
+    #[peer_test]
+    fn b(_notes: &Notes) {}
+}
 
 #[peer_group]
 mod outer {
