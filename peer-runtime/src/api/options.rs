@@ -409,7 +409,8 @@ impl StartOptions {
     }
 
     /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
-    /// their names. An existing file is never overwritten; if its content differs, the console shows a note. Needs
+    /// their names. For a peer on this machine, the copy also has the empty directories and the permissions of the
+    /// original. An existing file is never overwritten; if its content differs, the console shows a note. Needs
     /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
     /// ```

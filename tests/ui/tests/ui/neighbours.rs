@@ -24,4 +24,9 @@ async fn no_text() {}
 #[peer_test]
 fn below_test() {}
 
+#[rstest::rstest]
+#[case(1)]
+#[peer_test]
+fn below_rstest(#[case] _number: u8) {}
+
 fn main() {}

@@ -46,3 +46,20 @@ fn without_cargo_the_built_executable_is_used() {
     let ran = run(moved.to_str().unwrap());
     assert!(ran.text.contains("build it with `cargo build --workspace --bins` first"), "{}", ran.text);
 }
+
+#[test]
+fn an_executable_that_is_older_than_its_sources_is_a_warning() {
+    let target = priv_dir().unwrap();
+    let (program, source) = (target.join("debug/notes"), target.join("main.rs"));
+    fs::create_dir(target.join("debug")).unwrap();
+    fs::write(target.join(".rustc_info.json"), "{}").unwrap();
+    fs::write(program.with_extension("d"), format!("{}: {}\n", program.display(), source.display())).unwrap();
+    std::os::unix::fs::symlink(peer::cargo_bin("notes").unwrap(), &program).unwrap();
+    let variable = format!("STYLES_SERVER={}", program.display());
+    let tests = ["env", "PEER_STRICT=1", &variable, executable("failures").to_str().unwrap(), "healthy::plain"];
+    let fresh = Run::of(&tests, "").finish();
+    assert!(fresh.has_passed, "{}", fresh.text);
+    fs::write(&source, "").unwrap();
+    let stale = Run::of(&tests, "").finish();
+    assert!(!stale.has_passed && stale.text.contains("is older than its source"), "{}", stale.text);
+}

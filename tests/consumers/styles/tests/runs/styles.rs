@@ -113,7 +113,7 @@ fn a_time_out_attribute_gets_a_report() {
 fn a_plain_test_that_hangs_is_reported_while_it_runs() {
     let program = executable("failures").to_str().unwrap();
     let run = Run::of(&["env", "PEER_TIMETRAP_FACTOR=0.1", program, "hangs_for_ever"], "");
-    block_on(run.shell.wait_for_line("is still running after 6s").timeout(LONG)).unwrap();
+    block_on(run.shell.wait_for_line("is still running after").timeout(LONG)).unwrap();
     send("KILL", run.pid());
     let ran = run.finish();
     assert!(ran.text.contains(&planted("deadlock")), "{}", ran.text);

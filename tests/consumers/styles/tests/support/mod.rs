@@ -32,7 +32,8 @@ impl Server {
     }
 
     fn at(address: String, guard: Guard, mode: &[&str]) -> Self {
-        let options = StartOptions::new().program(peer::cargo_bin("notes").unwrap()).args(mode.to_vec());
+        let program = std::env::var_os("STYLES_SERVER").map_or_else(|| peer::cargo_bin("notes").unwrap(), Into::into);
+        let options = StartOptions::new().program(program).args(mode.to_vec());
         let options = options.edit_args(|args| args.insert(0, address.clone().into())).ready(Ready::Line("listening"));
         Self { peer: block_on(ct_peer!(options)).unwrap(), address, guard }
     }
