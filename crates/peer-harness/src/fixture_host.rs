@@ -25,7 +25,7 @@ use super::declare::{self, Hook};
 use super::event::{Event, Events, Note, events};
 use super::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
 use super::plan::{self, Branch};
-use super::run::shared::wire::{self, Closed, Closing, Opened, Request};
+use super::run::shared::wire::{self, Closed, Closing, Failures, Opened, Request};
 use super::run::{Cancel, Hooks, Open, Results, Surroundings, shared};
 use super::settings::Settings;
 use super::{ending, report};
@@ -184,7 +184,7 @@ struct Host<'a> {
     /// The tests of the group that have not passed yet. Nextest may retry one that has failed.
     remaining: HashSet<String>,
     /// The failures of the group's peers, and the tests that have reported them.
-    crash: Option<(Vec<(String, Remote)>, Vec<String>)>,
+    crash: Option<(Failures, Vec<String>)>,
     has_failed: bool,
 }
 

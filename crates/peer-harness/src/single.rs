@@ -37,7 +37,7 @@ pub(crate) fn run(
         lasting,
         ..Options::default()
     };
-    termination::guarded(|cancel| reported(|sink| drop(run::run(plan, options, cancel, sink)), reporter))
+    termination::guarded(|cancel| reported(|sink| _ = run::run(plan, options, cancel, sink), reporter))
 }
 
 /// Installs the handlers of panics, signals and the exit.

@@ -45,10 +45,12 @@ pub(crate) enum Opened {
     FailedBefore(String),
 }
 
+/// Failures of hooks, each with the path of its hook.
+pub(crate) type Failures = Vec<(String, Remote)>;
+
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Closed {
-    /// Each with the path of its hook.
-    pub(crate) failures: Vec<(String, Remote)>,
+    pub(crate) failures: Failures,
     pub(crate) warnings: Vec<(String, String)>,
     pub(crate) notes: Vec<String>,
 }
