@@ -22,6 +22,7 @@ use std::sync::{Arc, LazyLock, Once};
 use std::time::SystemTime;
 
 pub(crate) use lineage::follow_threads;
+use peer_base::diag::libraries::language::BACKTRACE_OF_ERROR;
 use peer_base::diag::libraries::libtest;
 use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
@@ -77,7 +78,8 @@ fn created() -> Option<Scope> {
     }
     if !IS_KNOWN.replace(true) {
         let role = thread::role();
-        if role == Role::Unknown {
+        let is_pool_of_tests = || matches!(lineage::relation(), Relation::OfStatic) && thread::knows_libtest();
+        if role == Role::Unknown && !is_pool_of_tests() {
             ending::arm_for_program();
         } else {
             watch();
@@ -253,7 +255,9 @@ fn returned_error(error: Arguments<'_>, print: fn(Arguments<'_>)) {
     let at = Some(SystemTime::now());
     PRINTED.set(Some(None));
     let line = error.to_string();
-    let text = line.strip_prefix("Error: ").unwrap_or(&line).trim_end().to_owned();
+    // Libtest prints the backtrace after the report.
+    let text = line.split_once(BACKTRACE_OF_ERROR).map_or(&*line, |(error, _)| error);
+    let text = text.strip_prefix("Error: ").unwrap_or(text).trim_end().to_owned();
     let problem =
         PRINTED.take().flatten().unwrap_or(Problem::Returned(ErrorProblem { text, at, ..Default::default() }));
     if with_test(|test, is_own| test.failed(problem, is_own)).is_some() {

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
@@ -87,6 +88,10 @@ impl PlainTest {
             return;
         }
         let mut state = self.state.lock();
+        let is_passed_on = |message: &str| PASSES_PANIC_ON.iter().any(|part| message.contains(part));
+        if state.of_threads > 0 && problem.panic_message().is_some_and(is_passed_on) {
+            return;
+        }
         let earlier = if is_own_thread { state.reports.len() - state.of_threads } else { state.of_threads };
         if earlier == REPORTS || state.watchers.is_none() {
             state.unreported = Some(problem);

@@ -221,6 +221,10 @@ impl Hooks<'_> {
             Err(lost) => vec![(owner.to_owned(), AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()))],
         };
         let count = failures.iter().filter(|(_, failed)| !failed.attempt.is_skip()).count();
+        if count > 0 && !has_failed && runner::is_process_per_test() {
+            let text = "this test has passed; it fails for the shared hook, for which nextest has no result of its own";
+            self.sink.note("", Note::Problem(text.to_owned()));
+        }
         failures.into_iter().for_each(|(name, failed)| drop(self.results.hook_failed(&name, failed)));
         count
     }

@@ -81,6 +81,18 @@ mod others {
     }
 
     #[test]
+    fn crashes_in_a_pool() -> anyhow::Result<()> {
+        static SERVER: std::sync::LazyLock<Server> =
+            std::sync::LazyLock::new(|| std::thread::spawn(|| Server::start(Guard::None, &[])).join().unwrap());
+        SERVER.ask("segv").map(drop)
+    }
+
+    #[test]
+    fn panics_in_a_scoped_thread() {
+        std::thread::scope(|threads| _ = threads.spawn(|| Server::start(Guard::Kill, &[]).ask("segv").unwrap()));
+    }
+
+    #[test]
     fn hangs_for_ever() {
         let server = Server::start(Guard::Kill, &[]);
         server.ask("deadlock").unwrap_err();

@@ -79,6 +79,7 @@ fn a_failed_end_hook_fails_the_run() {
 fn a_failed_end_hook_fails_the_run_despite_retries() {
     let ran = Run::start(Runner::Nextest, "hooks", &["shared", "--retries=2"], 1, "end_fails").finish();
     assert!(!ran.has_passed && ran.steps() == ["init", "test", "test", "end"], "{}", ran.text);
+    assert!(ran.text.contains("it fails for the shared hook"), "{}", ran.text);
 }
 
 #[test]

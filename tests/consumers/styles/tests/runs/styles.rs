@@ -102,6 +102,16 @@ fn a_stripped_executable_shows_the_output_as_it_arrives() {
 }
 
 #[test]
+fn a_crash_behind_another_thread_gets_one_report() {
+    for test in ["crashes_in_a_pool", "panics_in_a_scoped_thread"] {
+        let ran = Run::start(Runner::Libtest, "failures", &[test], 1, "").finish();
+        let section = ran.section(&format!("others::{test}")).and_then(|it| it.split("\ntest result").next());
+        let section = section.expect(&ran.text);
+        assert!(section.contains(&planted("segv")) && section.matches("its bundle").count() == 1, "{section}");
+    }
+}
+
+#[test]
 fn a_time_out_attribute_gets_a_report() {
     for runner in RUNNERS {
         let section = other(runner, "is_timed_out");
