@@ -161,6 +161,11 @@ impl Incidents {
         end.teardowns.extend(teardown.map(|first| (first, Instant::now())));
     }
 
+    /// Records that the init hook of a group has passed.
+    pub(crate) fn opened(&self) {
+        self.list.lock().end.is_of_group = true;
+    }
+
     /// Records that `node` outlives the scope, so that no teardown excuses its crash.
     pub(crate) fn spare(&self, node: &Arc<str>) {
         self.list.lock().end.teardowns.iter_mut().for_each(|(first, _)| first.exempt.push(Arc::clone(node)));

@@ -77,8 +77,10 @@ impl Scope {
         self.incidents().returned(self.0.teardown.finish(Instant::now()));
     }
 
-    /// Records that the latest drops were no teardown, because the other peers are still to be used.
+    /// Records that the init hook of a group has passed. Its last drops were no teardown, because the other peers are still
+    /// to be used.
     pub fn skip_teardown(&self) {
+        self.incidents().opened();
         self.0.teardown.take(Instant::now());
     }
 

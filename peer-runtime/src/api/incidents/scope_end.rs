@@ -28,6 +28,8 @@ pub(super) struct ScopeEnd {
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
     /// When the code of the test first returned.
     pub(super) returned: Option<Instant>,
+    /// Whether the peers are those of a group, which outlive the code that has started them.
+    pub(super) is_of_group: bool,
     /// The latest drops of servers.
     drops: VecDeque<ServerDrop>,
     /// The drops that turned out to begin a teardown, each with the end of that teardown.
@@ -77,7 +79,8 @@ impl ScopeEnd {
         let Incident::Exit(exit) = incident else { return None };
         let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
         let server = self.teardowns_until(exit.at).chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
-        let is_returning = self.returned.is_some_and(|returned| returned < exit.at + RETURNING);
+        let is_returning =
+            !self.is_of_group && self.returned.is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
         match server {
             _ if exit.ending.exit.is_trap() => None,
             Some(server) => Some(Dropped::Server(Arc::clone(&server.node))),
