@@ -95,8 +95,10 @@ impl Teardown {
         server
     }
 
-    pub(crate) fn take_view(&self) -> Option<View> {
-        self.0.lock().final_view.take()
+    /// Takes the view of the series with which the test has returned, or else returns that of the series at `now`.
+    pub(crate) fn take_view(&self, now: Instant) -> Option<View> {
+        let returned = self.0.lock().final_view.take();
+        returned.or_else(|| self.series(now).view)
     }
 
     pub(crate) fn test_fails(&self, now: Instant) {

@@ -86,6 +86,6 @@ impl Scope {
 
     /// Takes the view of the peers before the teardown.
     pub fn view_before_teardown(&self) -> Option<View> {
-        self.0.teardown.take_view()
+        self.0.teardown.take_view(Instant::now())
     }
 }

@@ -70,7 +70,13 @@ impl Peers {
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
         let now =
             || Self::inspected(scope, problem.at(), problem.is_timeout(), matches!(problem, Problem::Interrupted));
-        match before.filter(|before| problem.is_seen_late() || problem.at() <= before.at) {
+        // A helper that owns the guard may have returned its error to a caller that panics.
+        let is_all_dropped =
+            || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
+        let is_at_failure = |before: &Arc<BeforeDrop>| {
+            problem.is_seen_late() || problem.at() <= before.at || before.is_inspected && is_all_dropped()
+        };
+        match before.filter(is_at_failure) {
             Some(before) if before.is_inspected => before.peers.clone(),
             Some(before) => Self { own: before.peers.own.clone(), ..now() },
             None => now(),

@@ -93,6 +93,16 @@ mod others {
     }
 
     #[test]
+    fn unwraps_late_plain() {
+        scenario("deadlock", Guard::Kill, |it| it).map_err(|error| error.to_string()).unwrap();
+    }
+
+    #[peer_test]
+    fn unwraps_late_annotated() {
+        scenario("deadlock", Guard::Kill, |it| it).map_err(|error| error.to_string()).unwrap();
+    }
+
+    #[test]
     fn hangs_for_ever() {
         let server = Server::start(Guard::Kill, &[]);
         server.ask("deadlock").unwrap_err();

@@ -112,6 +112,14 @@ fn a_crash_behind_another_thread_gets_one_report() {
 }
 
 #[test]
+fn a_hang_is_diagnosed_if_the_test_panics_after_its_helper_has_dropped_the_guard() {
+    for test in ["unwraps_late_plain", "unwraps_late_annotated"] {
+        let section = other(Runner::Libtest, test);
+        assert!(section.contains(&planted("deadlock")), "{section}");
+    }
+}
+
+#[test]
 fn a_time_out_attribute_gets_a_report() {
     for runner in RUNNERS {
         let section = other(runner, "is_timed_out");
