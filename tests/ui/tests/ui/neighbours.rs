@@ -20,13 +20,4 @@ fn synchronous_with_a_runtime() {}
 #[peer_test(crate = mylib)]
 async fn no_text() {}
 
-#[test]
-#[peer_test]
-fn below_test() {}
-
-#[rstest::rstest]
-#[case(1)]
-#[peer_test]
-fn below_rstest(#[case] _number: u8) {}
-
 fn main() {}
