@@ -40,7 +40,7 @@ mod stock;
 mod termination;
 
 pub use declare::{Member, Rank, TestStatus};
-pub use scenario::{Verdict, scenario};
+pub use scenario::{ScenarioResult, scenario};
 pub use skip::{comment, skip};
 
 /// Everything of this crate that generated code uses. Not public API: it changes without notice.

@@ -15,7 +15,7 @@ use super::{ending, plain_test, single};
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[must_use = "the runner must fail the scenario if it has not passed"]
 #[non_exhaustive]
-pub enum Verdict {
+pub enum ScenarioResult {
     /// The scenario has passed.
     Passed,
     /// The scenario has called [`skip`](crate::skip) with this reason.
@@ -24,7 +24,7 @@ pub enum Verdict {
     Failed(String),
 }
 
-impl Verdict {
+impl ScenarioResult {
     /// Returns the report of a failure as an error. A skip counts as a pass.
     ///
     /// # Errors
@@ -48,14 +48,14 @@ impl Verdict {
 ///     peer::block_on(ct_peer!({ program: ("sleep", ["60"]) }))?;
 ///     Ok(())
 /// });
-/// assert_eq!(verdict, peer::Verdict::Passed);
+/// assert_eq!(verdict, peer::ScenarioResult::Passed);
 /// ```
 #[track_caller]
 pub fn scenario<E: Debug + 'static>(
     name: &str,
     timetrap: Duration,
     body: impl FnOnce() -> Result<(), E> + Send + 'static,
-) -> Verdict {
+) -> ScenarioResult {
     let caller = std::panic::Location::caller();
     let (line, column) = (caller.line(), caller.column());
     // The harness takes declarations that last as long as the process.
@@ -71,14 +71,14 @@ pub fn scenario<E: Debug + 'static>(
     let _not_plain = plain_test::NotPlain::new();
     let mut reporter = Libtest::new(false, Destination::Text(String::new()));
     let verdict = match (single::run(&Branch::alone(test), None, &mut reporter), reporter.destination) {
-        (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return Verdict::Passed,
+        (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return ScenarioResult::Passed,
         (Ok(Some(deciding)), _) if deciding.verdict.is_skip() => {
-            return Verdict::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());
+            return ScenarioResult::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());
         }
         (Ok(_), Destination::Text(report)) => report,
         (Ok(_), _) => "the run was interrupted".to_owned(),
         (Err(why), _) => format!("peer: {why}"),
     };
     ending::test_failed();
-    Verdict::Failed(verdict)
+    ScenarioResult::Failed(verdict)
 }
