@@ -46,6 +46,7 @@ fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
         // SAFETY: none. This is the planted crash.
         "segv" => unsafe { std::ptr::without_provenance_mut::<u8>(8).write_volatile(1) }, // planted: segv
         "panic" => panic!("no such note"),                                                // planted: panic
+        #[expect(clippy::disallowed_methods, reason = "a planted exit")]
         "exit" => std::process::exit(3),
         "deadlock" => {
             let first = NOTES.lock().unwrap();
