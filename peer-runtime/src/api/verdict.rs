@@ -206,7 +206,7 @@ impl End<'_> {
             Cause::Finished => Judgement::Warns(Concern::UnreadExit),
             Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
             _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
-            _ if self.may_follow_teardown() => Judgement::Warns(Concern::InTeardown),
+            _ if self.follows_teardown && !exit.is_trap() => Judgement::Warns(Concern::InTeardown),
             _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
             _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
             Cause::Crash | Cause::FailedStop => FAILS,
@@ -243,13 +243,6 @@ impl End<'_> {
     fn may_follow_final_stop(&self) -> bool {
         let is_in_final_stop = self.ending.requests.stop.as_ref().is_some_and(|stop| stop.why == Reason::ScopeEnded);
         (self.is_late || is_in_final_stop) && !self.ending.exit.is_trap() && !self.ending.is_announced
-    }
-
-    /// Whether the end may be just a consequence of the drop of another server's guard. The loss of that server may make a
-    /// peer panic, but a panic during the peer's own stop counts against that stop.
-    fn may_follow_teardown(&self) -> bool {
-        let has_failed_stop = self.ending.is_announced && self.ending.cause() == Cause::FailedStop;
-        self.follows_teardown && !self.ending.exit.is_trap() && !has_failed_stop
     }
 
     /// Whether this is the exit status of a tool whose output the test reads.

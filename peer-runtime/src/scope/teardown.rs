@@ -39,10 +39,6 @@ impl Scope {
             // The caller may be a thread-local destructor, in which waiting with tokio panics.
             let look = || threads::run_apart("peer-drop", move || scope.before_drop(&peer, earlier, is_failing));
             series = self.time_off().during(look).unwrap_or(series);
-        } else if is_running {
-            // A panic that follows from an earlier drop must not pass for a failure of this stop.
-            let peer = Arc::clone(peer);
-            threads::run_apart("peer-drop", move || io_thread::handle().block_on(origin::come_to_rest(&[&peer])));
         }
         teardown.add(series, is_running.then_some(&peer.identity.name), Instant::now());
         // The peer may have gone down before the series knew of it.

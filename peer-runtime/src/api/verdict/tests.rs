@@ -152,12 +152,11 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 }
 
 #[test]
-fn after_the_guard_of_another_server_only_a_trap_or_a_panic_in_the_own_stop_fails() {
+fn after_the_guard_of_another_server_only_a_trap_fails() {
     let after = |ending| verdict(End { follows_teardown: true, ..end(&ending) });
     let followers = [unasked(Reason::Exited(1)), announced(unasked(Reason::Exited(101)))];
     assert_eq!(followers.map(after), [Judgement::Warns(Concern::InTeardown); 2]);
     assert_eq!([Reason::Exited(0), SEGFAULT].map(unasked).map(after), [Judgement::Asked, FAILS]);
-    assert_eq!(after(announced(stopped(false, false, Reason::Exited(101)))), FAILS);
 }
 
 #[test]
