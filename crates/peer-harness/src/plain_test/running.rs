@@ -1,6 +1,7 @@
 //! One plain test, from its first use of this crate until its thread ends.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
@@ -25,8 +26,8 @@ pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
     state: Mutex<State>,
-    /// Whether the output of the peers is printed only after the test has returned.
-    holds_output: bool,
+    /// Whether the output of the peers is still to be printed when the test has returned.
+    holds_output: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
     /// that serve the peers.
     pid: u32,
@@ -65,7 +66,7 @@ impl PlainTest {
             let (link, name) = (Arc::clone(&link), name.clone());
             move |report| take_down(&link, &name, report)
         };
-        let holds_output = show.is_none();
+        let holds_output = AtomicBool::new(show.is_none());
         let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
@@ -127,8 +128,9 @@ impl PlainTest {
     /// Prints the output of the peers into the test's captured output, unless a report has done so. A test can fail
     /// without a sign, for example by returning `ExitCode::FAILURE`.
     pub(super) fn print_unreported_output(&self) {
-        // The lock also ends the recursion if this function starts a thread.
-        let state = self.state.try_lock().filter(|_| self.holds_output && !self.is_forked());
+        // Later calls come from spawns in the destructors of thread-locals, which may hold the locks of a peer.
+        let is_first = self.holds_output.swap(false, Ordering::SeqCst);
+        let state = self.state.try_lock().filter(|_| is_first && !self.is_forked());
         if state.as_ref().is_some_and(|state| state.reports.is_empty()) {
             scope::read_output(&self.scope);
             let lines: Vec<_> = self.scope.output(&[], false).iter().map(ToString::to_string).collect();
