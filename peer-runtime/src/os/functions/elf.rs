@@ -61,17 +61,20 @@ impl Table {
         Some(Self { symbols: table.symbols(), names, bias, offset_table })
     }
 
-    /// The symbols that have `value` in the field at the offset `field`.
-    fn having<'a>(&'a self, field: usize, value: &'a [u8]) -> impl Iterator<Item = &'static Symbol> + 'a {
-        let matches = positions(object::bytes_of_slice(self.symbols), value);
-        matches.filter(move |at| at % size_of::<Symbol>() == field).map(|at| &self.symbols[at / size_of::<Symbol>()])
+    /// The symbols that have `word` at the offset `field`.
+    fn having(&self, field: usize, word: u32) -> impl Iterator<Item = &'static Symbol> {
+        let symbols = self.symbols;
+        let words: &[u32] = object::slice_from_all_bytes(object::bytes_of_slice(symbols)).unwrap_or_default();
+        let next = move |from: usize| Some(from + find_word(&words[from..], word)?);
+        let offsets = std::iter::successors(next(0), move |last| next(last + 1)).map(|at| at * size_of::<u32>());
+        offsets.filter(move |at| at % size_of::<Symbol>() == field).map(|at| &symbols[at / size_of::<Symbol>()])
     }
 
     fn code_of(&self, part: &str) -> Vec<Range<usize>> {
         let mut found = Vec::new();
         for at in positions(self.names, part.as_bytes()) {
             let name = self.names[..at].iter().rposition(|byte| *byte == 0).map_or(0, |zero| zero + 1);
-            for symbol in self.having(offset_of!(Symbol, st_name), &(name as u32).to_ne_bytes()) {
+            for symbol in self.having(offset_of!(Symbol, st_name), name as u32) {
                 let start = self.bias.wrapping_add(symbol.st_value(NativeEndian) as usize);
                 found.push(start..start + symbol.st_size(NativeEndian) as usize);
             }
@@ -80,12 +83,21 @@ impl Table {
     }
 
     fn name_at(&self, function: usize) -> Option<&'static [u8]> {
-        let value = function.wrapping_sub(self.bias).to_ne_bytes();
-        let mut symbols = self.having(offset_of!(Symbol, st_value), &value);
-        let symbol = symbols.find(|symbol| symbol.st_type() == object::elf::STT_FUNC)?;
+        let value = function.wrapping_sub(self.bias);
+        let mut symbols =
+            self.having(offset_of!(Symbol, st_value), u32::from_ne_bytes(*value.to_ne_bytes().first_chunk()?));
+        let symbol =
+            symbols.find(|it| it.st_type() == object::elf::STT_FUNC && it.st_value(NativeEndian) as usize == value)?;
         let name = self.names.get(symbol.st_name(NativeEndian) as usize..)?;
         Some(&name[..find(name, &[0])?])
     }
+}
+
+/// A search for bytes would be many times slower, because the table and the word both have many zeros.
+fn find_word(words: &[u32], word: u32) -> Option<usize> {
+    // SAFETY: on Linux, a `wchar_t` has the size and the alignment of a `u32`. The function reads only the slice.
+    let found = unsafe { libc::wmemchr(words.as_ptr().cast(), word as libc::wchar_t, words.len()) };
+    (!found.is_null()).then(|| (found.addr() - words.as_ptr().addr()) / size_of::<u32>())
 }
 
 fn positions<'a>(bytes: &'a [u8], part: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
