@@ -25,7 +25,6 @@ mod running;
 mod sample;
 mod sampled;
 mod sections;
-mod signs;
 mod snapshots;
 mod sockets;
 mod symbols;
@@ -52,7 +51,6 @@ use peer_base::util::timeouts::{Deadline, STOPPED};
 use progress::Baseline;
 pub use sample::Sample;
 use sampled::{Node, Sampled};
-pub use signs::may_hang;
 pub use unanswered::Watch;
 
 use super::view::{Functions, NodeStacks};
