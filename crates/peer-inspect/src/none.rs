@@ -132,3 +132,8 @@ impl Watch {
 pub fn place_of_main(_: u32) -> Option<String> {
     None
 }
+
+/// Returns `false`, because this build could not find out where a node hangs.
+pub fn may_hang(_: &[u32]) -> bool {
+    false
+}

@@ -25,6 +25,7 @@ mod running;
 mod sample;
 mod sampled;
 mod sections;
+mod signs;
 mod snapshots;
 mod sockets;
 mod symbols;
@@ -51,6 +52,7 @@ use peer_base::util::timeouts::{Deadline, STOPPED};
 use progress::Baseline;
 pub use sample::Sample;
 use sampled::{Node, Sampled};
+pub use signs::may_hang;
 pub use unanswered::Watch;
 
 use super::view::{Functions, NodeStacks};

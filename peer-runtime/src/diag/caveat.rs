@@ -59,6 +59,8 @@ pub enum Doubt {
     /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
     /// copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
+    /// The program of a peer is older than its sources, as this text says.
+    Outdated(String),
     /// A node did not stop when asked, and was killed with SIGKILL.
     Killed { node: String, why: Escalation },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
@@ -106,7 +108,7 @@ impl fmt::Display for Doubt {
                 "a history has operations that were never checked; call `history.check().await?` after \
                     the last operation",
             ),
-            Self::InHistory(doubt) => f.write_str(doubt),
+            Self::InHistory(doubt) | Self::Outdated(doubt) => f.write_str(doubt),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
                 last.iter().try_for_each(|last| write!(f, "; its last error: {last}"))

@@ -108,7 +108,7 @@ where
             Ok(Answer { found, unclear }) => {
                 if let Some(answer) = unclear {
                     let doubt = Doubt::UnclearAnswer { wait: format!("`eventually` at {at}"), answer };
-                    current::scope_or_root().incidents().raise(doubt);
+                    current::scope().incidents().raise(doubt);
                 }
                 record(None);
                 return Ok(found);

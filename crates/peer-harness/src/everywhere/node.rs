@@ -123,7 +123,7 @@ fn find(job: &Job) -> Option<(&'static Test, RankBody)> {
     let test = TESTS.iter().find(|test| test.module == job.module && test.name == job.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),
-        Body::Here(_) => None,
+        Body::Here(_) | Body::Given(_) => None,
     }
 }
 

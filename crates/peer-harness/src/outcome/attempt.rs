@@ -127,6 +127,11 @@ impl AttemptOutcome {
         self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
     }
 
+    /// Describes the peers for a test in another process.
+    pub(crate) fn into_attempt(self) -> Attempt {
+        self.finish(false).0
+    }
+
     /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
     #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
     pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
@@ -137,11 +142,13 @@ impl AttemptOutcome {
         let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min().map(time);
         self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
-        self.attempt.nodes = self.peers.described();
+        let remote = std::mem::replace(&mut self.attempt.nodes, self.peers.described());
         #[cfg(feature = "harness")]
         if has_failed && bundle::is_wanted() {
             bundle_facts::add(&mut self.attempt, &self.peers, self.contents.files.as_ref(), &self.contents.attachments);
         }
+        self.attempt.nodes.own.extend(remote.own);
+        self.attempt.nodes.of_groups.extend(remote.of_groups);
         (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
     }
 }

@@ -1,6 +1,6 @@
 //! Collects the evidence about a failure from a scope and the snapshots of its peers.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
@@ -17,10 +17,7 @@ use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{Scope, UnlinkedExit};
 
 use super::node_panics::NodePanic;
-use super::peers::Peers;
-
-/// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
-const AT_ONCE: Duration = Duration::from_millis(250);
+use super::peers::{AT_ONCE, Peers};
 
 /// A failed attempt.
 pub(super) struct Failure<'a> {
@@ -72,7 +69,13 @@ impl Failure<'_> {
 
     fn exits(&self) -> Vec<Exit> {
         let linked = self.scope.and_outer().flat_map(|scope| scope.incidents().exits());
-        let linked = linked.filter(|exit| exit.may_explain(self.at)).map(|exit| self.exit(&exit, Relation::Linked));
+        let is_own = |exit: &UnexpectedExit| exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at);
+        let linked: Vec<_> = linked.filter(|exit| exit.may_explain(self.at) && is_own(exit)).collect();
+        // A client whose exits the test ignores often fails first when its server crashes.
+        let has_crash = linked.iter().any(|exit| exit.is_crash() && !exit.is_ignored());
+        let linked = linked.iter().map(|exit| {
+            self.exit(exit, if has_crash && exit.is_ignored() { Relation::Expected } else { Relation::Linked })
+        });
         let relation = |unlinked: &UnlinkedExit| match unlinked.may_explain(self.at) {
             false => Relation::Expected,
             true if self.peers.all().any(|peer| peer.name() != unlinked.exit.node) => Relation::Unlinked,
@@ -82,6 +85,11 @@ impl Failure<'_> {
         let mut all: Vec<_> = linked.chain(unlinked.map(|it| self.exit(&it.exit, relation(&it)))).collect();
         sort::by_key(&mut all, |exit| std::cmp::Reverse(exit.before));
         all
+    }
+
+    /// Whether an event may follow from the guards that the failing test has dropped.
+    fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
+        self.problem.is_seen_late() && self.scope.incidents().is_in_teardown(node, at)
     }
 
     fn exit(&self, exit: &UnexpectedExit, relation: Relation) -> Exit {
@@ -108,7 +116,8 @@ impl Failure<'_> {
             // A line of output gets its timestamp when the origin reads it, which may be only after the node has
             // exited. A panic can thus appear to be later than the failure that it caused. So treat every panic on a
             // node that has exited as earlier than the failure.
-            let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
+            let is_earlier = panic.at <= self.at && !self.is_in_teardown(&panic.node, panic.at)
+                || exits.iter().any(|exit| exit.node == node);
             if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
                 return None;
             }

@@ -2,6 +2,7 @@
 //! later, once the run is known to have failed.
 
 use peer_base::util::sanitize;
+use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
@@ -36,6 +37,11 @@ impl PlainReport {
             attempt.bundle.page = bundle.page;
         }
         Self { report, text }
+    }
+
+    /// Whether the test has returned an error, so that libtest shows this report, and the report names a defect.
+    pub(crate) fn explains_error(&self) -> bool {
+        self.report.decisive().is_some_and(|it| matches!(it.problem, Some(Problem::Returned(_))) && it.has_proof())
     }
 
     /// Prints the report so that libtest captures it. Must be called on the test's thread.

@@ -13,7 +13,7 @@ use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
 
 /// A request younger than this is not reported, because it may simply still be in progress.
-const YOUNGEST: Duration = Duration::from_millis(150);
+pub(super) const YOUNGEST: Duration = Duration::from_millis(150);
 
 /// A request younger than this is reported only if its server is seen to be working on it.
 const SILENT: Duration = Duration::from_millis(450);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::node_facts::NodeFacts;
 use crate::facts::place::Place;
@@ -45,7 +45,7 @@ pub struct Symptom {
     pub nodes: Vec<NodeId>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     pub node: NodeId,
     /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
@@ -64,18 +64,18 @@ pub struct Exit {
 }
 
 /// How a peer that went down is related to the test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Relation {
     Linked,
     /// The peer is not linked, but it is the test's only node.
     Only,
     /// The peer is not linked, so the test might not be using it.
     Unlinked,
-    /// The peer is not linked, and a test has expected its exit.
+    /// A test has expected the exit of this unlinked peer, or the option `crashes` says to ignore it.
     Expected,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Panic {
     pub node: NodeId,
     /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
@@ -94,7 +94,7 @@ pub struct Panic {
     pub role: Role,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     Original,
     /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.

@@ -4,13 +4,13 @@ use std::fmt;
 
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::timeline::Activity;
 use crate::facts::limits::Limits;
 
 /// A peer as it was when its test ended.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Description {
     pub id: NodeId,
     /// The full name, `name@host`.
@@ -40,8 +40,10 @@ pub struct Description {
     pub network: Option<String>,
     pub output: String,
     /// What the peer did during the attempt. Like the next two fields, it is collected only for a bundle.
+    #[serde(skip_deserializing)]
     pub activities: Vec<Activity>,
     /// The peer's resource usage and limits at the time of the failure.
+    #[serde(skip_deserializing)]
     pub limits: Option<Limits>,
     /// Whether the peer runs an older release or an installed program, whose source paths do not refer to this workspace.
     pub is_foreign: bool,

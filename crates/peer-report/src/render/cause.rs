@@ -56,6 +56,9 @@ impl Cause {
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
                 Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
             }
+            Problem::TimedOut(limit) => {
+                Self::new(format!("test `{name}` is still running after {}", timeouts::display(*limit)), "")
+            }
             Problem::Warned { .. } | Problem::Leaked(_) => {
                 Self::new(format!("test `{name}` has warnings, so the run fails"), &problem.to_string())
             }

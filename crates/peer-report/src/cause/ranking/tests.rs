@@ -195,3 +195,11 @@ fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
     evidence.panics = vec![panic("a", 2, 0, Role::Original)];
     assert_eq!(head(&evidence), Some((Class::Proof, 2)));
 }
+
+#[test]
+fn a_stuck_request_precedes_an_unlinked_crash() {
+    let exits = vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }];
+    assert_eq!(head(&Evidence { exits: exits.clone(), ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
+    let evidence = Evidence { exits, ..time_out(long_poll()) };
+    assert_eq!((head(&evidence).map(|it| it.0), rank(&evidence).asides.len()), (Some(Class::Path), 1));
+}
