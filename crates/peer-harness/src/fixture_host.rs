@@ -17,6 +17,7 @@ use peer_node::diag::failure;
 use peer_node::diag::panic::{self, PanicOutput};
 use peer_report::problem::Problem;
 use peer_runtime::api::verdict::Judgement;
+use peer_runtime::api::warning::Policy;
 use peer_runtime::os::{self, ProcessHandle, processes};
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{self, Scope};
@@ -87,10 +88,12 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     let remaining = plan::members(group, runs_ignored).into_iter().collect();
     let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, crash: None, has_failed: false };
     let opened = host.open(&path);
-    let last = host.attend(opened, &inbox);
-    while let Some(open) = host.groups.pop() {
-        hooks.close(open, (Vec::new(), host.has_failed), &|_| None);
+    if !matches!(opened, Opened::Ready(..)) {
+        // This host stays to repeat its refusal, and must not keep the groups around it open meanwhile.
+        host.close();
     }
+    let last = host.attend(opened, &inbox);
+    host.close();
     host.report_root();
     // A test that comes after this starts another host.
     let remove = || std::fs::remove_file(shared::socket(init));
@@ -171,7 +174,7 @@ fn diagnose(scope: &Scope, problem: Problem, took: Duration, ago: Duration) -> R
 struct Last {
     stream: Arc<UnixStream>,
     closed: Closed,
-    /// Whether the client knows that no other test will come.
+    /// Whether it is known that no other test will come.
     is_certain: bool,
 }
 
@@ -209,10 +212,17 @@ impl Host<'_> {
             open.scope().inspect(|scope| drop(SCOPE.set((*scope).clone())));
             (codec().encode)(&open.fixtures)
         });
-        encoded.unwrap_or_else(|| Ok(Vec::new())).map(Opened::Ready).unwrap_or_else(|why| {
+        let policy = SCOPE.get().map_or_else(Policy::default, |scope| scope.incidents().policy().inherited());
+        encoded.unwrap_or_else(|| Ok(Vec::new())).map(|bytes| Opened::Ready(bytes, policy)).unwrap_or_else(|why| {
             self.hooks.refuse(init, Problem::error(format!("its fixture cannot be encoded: {why}")));
             self.refused()
         })
+    }
+
+    fn close(&mut self) {
+        while let Some(open) = self.groups.pop() {
+            self.hooks.close(open, (Vec::new(), self.has_failed), &|_| None);
+        }
     }
 
     fn refused(&mut self) -> Opened {
@@ -238,7 +248,7 @@ impl Host<'_> {
                     let closed = self.leave(&closing, clients == hosts);
                     match stream {
                         Some(stream) if closing.is_last || clients == 0 && self.remaining.is_empty() => {
-                            return Some(Last { stream, closed, is_certain: closing.is_last });
+                            return Some(Last { stream, closed, is_certain: closing.is_last || has_run_ended });
                         }
                         stream => stream.into_iter().for_each(|stream| drop(wire::send(&stream, &closed))),
                     }

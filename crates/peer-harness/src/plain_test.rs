@@ -78,8 +78,7 @@ fn created() -> Option<Scope> {
     }
     if !IS_KNOWN.replace(true) {
         let role = thread::role();
-        let is_pool_of_tests = || matches!(lineage::relation(), Relation::OfStatic) && thread::knows_libtest();
-        if role == Role::Unknown && !is_pool_of_tests() {
+        if role == Role::Unknown {
             ending::arm_for_program();
         } else {
             watch();
@@ -117,8 +116,8 @@ fn begin(founder: &Founder, role: Role) {
 }
 
 fn loan() -> Option<Loan> {
-    let (owner, thread) = match lineage::relation() {
-        Relation::Descendant(owner, thread) => (owner, thread),
+    let (owner, threads) = match lineage::relation() {
+        Relation::Descendant(owner, threads) => (owner, threads),
         Relation::Unknown => {
             warn_if_not_followed();
             return None;
@@ -131,7 +130,7 @@ fn loan() -> Option<Loan> {
         Owner::Scope(_) => None,
     };
     let other_tests = concurrent::others(&scope, own.as_ref(), thread::may_have_libtest());
-    (!other_tests.is_empty()).then_some(Loan { thread, other_tests })
+    (!other_tests.is_empty()).then_some(Loan { threads, other_tests })
 }
 
 fn warn_if_not_followed() {

@@ -12,32 +12,36 @@ pub type Lifetime = watch::Receiver<()>;
 /// The circumstances in which a thread took a peer, the directory or a port from the scope that it had inherited.
 #[derive(Clone, Debug)]
 pub struct Loan {
-    /// The thread that has taken it.
-    pub thread: Lifetime,
+    /// The thread that has taken it, after the threads through which it descends from the test. Any of them may be a pool.
+    pub threads: Vec<Lifetime>,
     /// The other tests that were running.
     pub other_tests: Vec<Lifetime>,
 }
 
 impl Loan {
-    /// Waits until the thread has exited. That of a pool outlives the test.
-    pub(crate) async fn thread_ended(&self) {
-        ended(&self.thread).await;
+    /// Waits until the threads have exited. That of a pool outlives the test.
+    pub(crate) async fn threads_ended(&self) {
+        ended(&self.threads).await;
     }
 
     pub(crate) fn has_thread(&self) -> bool {
-        self.thread.has_changed().is_ok()
+        self.threads.iter().any(|thread| thread.has_changed().is_ok())
+    }
+
+    fn is_of_same_thread(&self, other: &Self) -> bool {
+        self.threads.last().zip(other.threads.last()).is_some_and(|(own, other)| own.same_channel(other))
     }
 
     pub(crate) async fn other_tests_ended(&self) {
-        for test in &self.other_tests {
-            ended(test).await;
-        }
+        ended(&self.other_tests).await;
     }
 }
 
-async fn ended(lifetime: &Lifetime) {
-    // Nothing is ever sent, so the wait ends when the sender is dropped.
-    let _ = lifetime.clone().changed().await;
+async fn ended(lifetimes: &[Lifetime]) {
+    for lifetime in lifetimes {
+        // Nothing is ever sent, so the wait ends when the sender is dropped.
+        let _ = lifetime.clone().changed().await;
+    }
 }
 
 /// The loans of one scope.
@@ -54,7 +58,7 @@ impl Loans {
     pub(crate) fn add(&self, loan: Option<Loan>) {
         let Some(loan) = loan else { return };
         let mut open = self.open.lock();
-        open.retain(|known| known.has_thread() && !known.thread.same_channel(&loan.thread));
+        open.retain(|known| known.has_thread() && !known.is_of_same_thread(&loan));
         open.push(loan);
     }
 

@@ -145,6 +145,11 @@ impl Policy {
         self.allowed >> kind as u32 & 1 == 1
     }
 
+    /// The part of a group's policy that the scopes inside it start with.
+    pub fn inherited(self) -> Self {
+        Self { is_strict: self.is_strict, allowed: self.allowed, ..Self::default() }
+    }
+
     /// Combines two policies. What either one has set applies.
     pub fn and(self, other: Self) -> Self {
         Self {

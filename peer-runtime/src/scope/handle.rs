@@ -92,9 +92,7 @@ impl Scope {
     ) -> Self {
         let peers = Arc::<Peers>::default();
         let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        let Policy { is_strict, allowed, .. } =
-            outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy());
-        let policy = Policy { is_strict, allowed, ..Policy::default() };
+        let policy = outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy().inherited());
         Self(Arc::new(ScopeState {
             name,
             peers,

@@ -46,7 +46,7 @@ impl Scope {
         self.0.loans.is_closing.store(true, Ordering::SeqCst);
         let (mut open, deadline) = (std::mem::take(&mut *self.0.loans.open.lock()), Deadline::after(THREADS_EXIT));
         for loan in &open {
-            io_thread::within(deadline, loan.thread_ended()).await;
+            io_thread::within(deadline, loan.threads_ended()).await;
         }
         open.retain(Loan::has_thread);
         if !open.is_empty() {

@@ -64,7 +64,9 @@ pub(super) enum Owner {
 struct Descendant {
     owner: Owner,
     /// Dropped when the thread exits.
-    thread: watch::Sender<()>,
+    _thread: watch::Sender<()>,
+    /// The ancestors between the owner and this thread, and then this thread.
+    threads: Vec<Lifetime>,
     /// The functions that were running when this thread and its ancestors were started.
     sites: BTreeSet<usize>,
     is_of_static: OnceCell<bool>,
@@ -73,7 +75,7 @@ struct Descendant {
 /// How the calling thread is related to a test.
 pub(super) enum Relation {
     Founder(Arc<Founder>),
-    Descendant(Owner, Lifetime),
+    Descendant(Owner, Vec<Lifetime>),
     /// The initializer of a static has started the thread, so it serves all tests.
     OfStatic,
     Unknown,
@@ -96,10 +98,10 @@ fn prologue() -> Option<Prologue> {
     if threads::is_spawning_own() {
         return None;
     }
-    let first = |owner| (owner, BTreeSet::new());
+    let first = |owner| (owner, Vec::new(), BTreeSet::new());
     let inherited = LINEAGE.try_with(|own| match (scope::entered(), &*own.borrow()) {
         (Some(scope), _) => Ok(first(Owner::Scope(scope))),
-        (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), own.sites.clone())),
+        (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), own.threads.clone(), own.sites.clone())),
         (None, Some(Lineage::Founder(Founding(own)))) if !own.is_annotated.load(Ordering::SeqCst) => {
             own.record_name();
             Ok(first(Owner::Founder(Arc::clone(own))))
@@ -107,14 +109,12 @@ fn prologue() -> Option<Prologue> {
         (None, own) => Err(matches!(own, Some(Lineage::Main))),
     });
     let lineage = match inherited.ok()? {
-        Ok((owner, mut sites)) => {
+        Ok((owner, mut threads, mut sites)) => {
+            let (_thread, lifetime) = watch::channel(());
+            threads.retain(|ancestor| ancestor.has_changed().is_ok());
+            threads.push(lifetime);
             sites.extend(callers());
-            Lineage::Descendant(Descendant {
-                owner,
-                thread: watch::channel(()).0,
-                sites,
-                is_of_static: OnceCell::new(),
-            })
+            Lineage::Descendant(Descendant { owner, _thread, threads, sites, is_of_static: OnceCell::new() })
         }
         Err(true) => Lineage::Founder(Founding::new()),
         Err(false) => return None,
@@ -139,11 +139,11 @@ impl Founder {
 pub(super) fn relation() -> Relation {
     let relation = LINEAGE.try_with(|own| match &*own.borrow() {
         Some(Lineage::Founder(Founding(own))) => Relation::Founder(Arc::clone(own)),
-        Some(Lineage::Descendant(Descendant { owner, thread, sites, is_of_static })) => {
+        Some(Lineage::Descendant(Descendant { owner, threads, sites, is_of_static, .. })) => {
             let find = || name_contains(&Vec::from_iter(sites.iter().copied()), INITIALIZES_STATIC);
             match is_of_static.get_or_init(find) {
                 true => Relation::OfStatic,
-                false => Relation::Descendant(owner.clone(), thread.subscribe()),
+                false => Relation::Descendant(owner.clone(), threads.clone()),
             }
         }
         Some(Lineage::Main) | None => Relation::Unknown,

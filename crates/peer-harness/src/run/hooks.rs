@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use peer_report::problem::Problem;
 use peer_report::verdict::TestVerdict;
+use peer_runtime::api::warning::Policy;
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{Scope, Show};
 
@@ -45,7 +46,8 @@ pub(crate) struct Open {
 /// Where the hooks of a group run.
 enum Home {
     Here(Box<GroupScope>),
-    Host(Arc<Client>),
+    /// With the policy that the tests inherit from the init hook.
+    Host(Arc<Client>, Policy),
 }
 
 /// Why a group did not open.
@@ -62,7 +64,10 @@ impl Open {
         (around.fixtures, around.needs_network) = (self.fixtures.clone(), false);
         match &self.home {
             Home::Here(scope) => around.outer.push(scope.scope().clone()),
-            Home::Host(client) => around.hosts.push(Arc::clone(client)),
+            Home::Host(client, policy) => {
+                around.hosts.push(Arc::clone(client));
+                around.policy = around.policy.and(*policy);
+            }
         }
     }
 
@@ -95,9 +100,9 @@ impl Hooks<'_> {
                 }
                 let (client, opened) = Client::open(init, test, self.cancel).map_err(|why| self.refuse(init, why))?;
                 let failed = match opened {
-                    Opened::Ready(bytes) => match (codec.decode)(&bytes) {
+                    Opened::Ready(bytes, policy) => match (codec.decode)(&bytes) {
                         Ok(value) => {
-                            let (fixtures, home) = (around.fixtures.and(value), Home::Host(Arc::new(client)));
+                            let (fixtures, home) = (around.fixtures.and(value), Home::Host(Arc::new(client), policy));
                             return Ok(Open { owner: init.path(), end: None, limit: around.limit, fixtures, home });
                         }
                         Err(why) => self.refuse(init, Problem::error(format!("its fixture cannot be decoded: {why}"))),
@@ -181,7 +186,7 @@ impl Hooks<'_> {
         let Open { owner, end, limit, fixtures, home } = open;
         let mut scope = match home {
             Home::Here(scope) => scope,
-            Home::Host(client) => {
+            Home::Host(client, _) => {
                 return Tally { failed: self.leave_host(&client, &owner, tests, has_failed), ..Tally::default() };
             }
         };

@@ -3,6 +3,7 @@
 
 pub(crate) mod wire;
 
+use std::ffi::OsString;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -19,7 +20,8 @@ use peer_base::util::name;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_runtime::api::warning::Policy;
-use peer_runtime::os::{self, loader, processes};
+use peer_runtime::os::processes::{self, Seen};
+use peer_runtime::os::{self, loader};
 use peer_runtime::process::client;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
@@ -35,7 +37,7 @@ use crate::outcome::Remote;
 /// How long a host may take to inspect its peers.
 const DIAGNOSIS: Duration = Duration::from_secs(60);
 
-/// The beginning of the names of the hosts' sockets.
+/// The beginning of the names of the hosts' sockets. The pid of the run follows it.
 const SOCKET: &str = "fixture-";
 
 const LOST: &str = "the process that runs the shared fixture has ended or does not answer";
@@ -125,8 +127,8 @@ impl Client {
 /// The socket of the host that runs `init` for this run.
 pub(crate) fn socket(init: &Hook) -> PathBuf {
     let (Run { pid, id }, mut hasher) = (Run::own(), DefaultHasher::new());
-    (pid, id, name::own_path(), init.path()).hash(&mut hasher);
-    user_dir::path().join(format!("{SOCKET}{:016x}", hasher.finish()))
+    (id, name::own_path(), init.path()).hash(&mut hasher);
+    user_dir::path().join(format!("{SOCKET}{pid}-{:016x}", hasher.finish()))
 }
 
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
@@ -151,10 +153,12 @@ fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
     connected
 }
 
-/// Removes the sockets of hosts that were killed.
+/// Removes the sockets of killed hosts whose run has ended. Until then, the socket tells the run's tests of the loss.
 fn remove_stale_sockets(directory: &Path) {
+    let run_of = |name: &str| name.strip_prefix(SOCKET)?.split_once('-')?.0.parse().ok();
+    let has_ended = |name: OsString| name.to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none());
     let all = fs::read_dir(directory).into_iter().flatten().flatten();
-    for socket in all.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(SOCKET.as_bytes())) {
+    for socket in all.filter(|entry| has_ended(entry.file_name())) {
         if UnixStream::connect(socket.path()).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             // A socket that cannot be removed does no harm.
             let _ = fs::remove_file(socket.path());

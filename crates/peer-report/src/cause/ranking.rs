@@ -161,8 +161,9 @@ fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
 fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     let unexpected = evidence.exits.iter().filter(|exit| matches!(exit.relation, Relation::Only | Relation::Unlinked));
     let (exit, symptom) = (unexpected.min_by_key(|exit| !exit.is_crash)?, &evidence.symptom);
-    // A request that is stuck in a running node explains a time-out better.
-    let is_stuck = evidence.hang.requests.iter().any(|it| it.node != exit.node && !it.chain.parties.is_empty());
+    // A request that is stuck in a running node explains a time-out better, unless the test was polling.
+    let is_stuck = !symptom.is_polling
+        && evidence.hang.requests.iter().any(|it| it.node != exit.node && !it.chain.parties.is_empty());
     let is_missed = symptom.has_waited && !is_stuck || symptom.is_lost_connection || symptom.nodes.contains(&exit.node);
     (exit.relation == Relation::Only || is_missed).then_some(exit)
 }

@@ -103,6 +103,26 @@ mod others {
     }
 
     #[test]
+    fn dangles_plain() -> anyhow::Result<()> {
+        scenario("dangles", Guard::Kill, |it| it)
+    }
+
+    #[peer_test]
+    fn dangles_annotated() -> anyhow::Result<()> {
+        scenario("dangles", Guard::Kill, |it| it)
+    }
+
+    #[peer_test]
+    fn dangles_after_an_error() -> anyhow::Result<()> {
+        scenario("dangles", Guard::Kill, |_| anyhow::bail!("a wrong note"))
+    }
+
+    #[peer_test(timetrap = "300ms")]
+    fn asks_for_its_server_for_ever() {
+        while peer::cargo_bin("notes").is_ok() {}
+    }
+
+    #[test]
     fn hangs_for_ever() {
         let server = Server::start(Guard::Kill, &[]);
         server.ask("deadlock").unwrap_err();

@@ -2,7 +2,7 @@
 
 mod support;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, Sender};
 use std::sync::{Barrier, LazyLock, Mutex};
 use std::thread;
@@ -79,7 +79,7 @@ mod serial {
 
 /// These run on two threads, so the third test begins when the owner of the pool has ended.
 macro_rules! overlapping {
-    ($module:ident, $attribute:meta) => {
+    ($module:ident, $attribute:meta, $job:expr) => {
         mod $module {
             use super::*;
 
@@ -97,8 +97,7 @@ macro_rules! overlapping {
             #[test]
             fn b_uses_the_pool() {
                 STEP.wait();
-                let (address, directory) =
-                    POOL.lock().unwrap().as_ref().unwrap().run(|| (start(), priv_dir().unwrap()));
+                let (address, directory) = POOL.lock().unwrap().as_ref().unwrap().run($job);
                 STEP.wait();
                 STEP.wait();
                 *PID.lock().unwrap() = support::ask(&address, "ping").unwrap();
@@ -117,5 +116,10 @@ macro_rules! overlapping {
     };
 }
 
-overlapping!(plain_owner, test);
-overlapping!(annotated_owner, peer_test);
+fn job() -> (String, PathBuf) {
+    (start(), priv_dir().unwrap())
+}
+
+overlapping!(plain_owner, test, job);
+overlapping!(annotated_owner, peer_test, job);
+overlapping!(job_with_a_thread, test, || thread::spawn(job).join().unwrap());

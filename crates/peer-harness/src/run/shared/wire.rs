@@ -37,8 +37,8 @@ pub(crate) struct Closing {
 
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum Opened {
-    /// The encoded fixture.
-    Ready(Vec<u8>),
+    /// The encoded fixture, and the policy that the tests inherit from the init hook.
+    Ready(Vec<u8>, Policy),
     /// The init hook has failed or skipped.
     Refused(Box<Remote>),
     /// The init hook has failed, and this test has reported it.

@@ -200,6 +200,8 @@ fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
 fn a_stuck_request_precedes_an_unlinked_crash() {
     let exits = vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }];
     assert_eq!(head(&Evidence { exits: exits.clone(), ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
-    let evidence = Evidence { exits, ..time_out(long_poll()) };
+    let mut evidence = Evidence { exits, ..time_out(long_poll()) };
     assert_eq!((head(&evidence).map(|it| it.0), rank(&evidence).asides.len()), (Some(Class::Path), 1));
+    evidence.symptom.is_polling = true;
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
 }

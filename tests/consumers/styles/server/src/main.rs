@@ -32,6 +32,10 @@ fn main() -> std::io::Result<ExitCode> {
         None => drop(serving.join()),
     }
     assert!(mode != Some("cling"), "the leader is gone");
+    if mode == Some("dangle") {
+        // SAFETY: none. This is a planted crash.
+        unsafe { std::ptr::without_provenance_mut::<u8>(16).write_volatile(1) }; // planted: dangle
+    }
     eprintln!("the leader is gone");
     Ok(ExitCode::FAILURE)
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use peer::prelude::*;
 
-use crate::run::{Run, executable};
+use crate::run::{Run, Runner, executable};
 
 #[peer_test(nodes = 1, program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?, args = ["0"])]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
@@ -33,6 +33,12 @@ fn all_processes_of_a_run_share_one_build() {
     let ran = Run::of(&nextest, "").finish();
     assert!(ran.has_passed, "{}", ran.text);
     assert_eq!(fs::read_to_string(calls).unwrap().lines().filter(|call| *call == "build").count(), 1);
+}
+
+#[test]
+fn repeated_calls_do_not_suspend_the_timetrap() {
+    let ran = Run::start(Runner::Libtest, "failures", &["asks_for_its_server_for_ever"], 1, "").finish();
+    assert!(!ran.has_passed && ran.text.contains("timed out after 300ms"), "{}", ran.text);
 }
 
 #[test]

@@ -76,6 +76,16 @@ fn a_failed_end_hook_fails_the_run() {
 }
 
 #[test]
+fn a_failed_end_hook_is_reported_if_a_filter_leaves_tests_out() {
+    for (runner, target, group) in ONCE {
+        let ran = Run::start(runner, target, &[&format!("{group}::b")], 1, "end_fails").finish();
+        assert!(ran.text.contains("the cleanup has failed"), "{}", ran.text);
+        // Nextest has exited by then.
+        assert!(!ran.has_passed || runner == Runner::Nextest, "{}", ran.text);
+    }
+}
+
+#[test]
 fn a_failed_end_hook_fails_the_run_despite_retries() {
     let ran = Run::start(Runner::Nextest, "hooks", &["shared", "--retries=2"], 1, "end_fails").finish();
     assert!(!ran.has_passed && ran.steps() == ["init", "test", "test", "end"], "{}", ran.text);
@@ -141,6 +151,22 @@ fn a_nested_group_takes_the_fixture_around_it_and_ends_first() {
             assert!(ran.has_passed, "{}", ran.text);
             assert_eq!(ran.steps(), ["init", "inner", "test", "inner_end", "end"]);
         }
+    }
+}
+
+#[test]
+fn a_nested_group_that_skips_does_not_keep_the_group_around_it_open() {
+    for (runner, target, _) in &ONCE[1..] {
+        let ran = Run::start(*runner, target, &["optional::"], 1, "").finish();
+        assert!(!ran.has_passed && ran.text.contains("the cleanup has failed"), "{}", ran.text);
+    }
+}
+
+#[test]
+fn the_warnings_that_an_init_hook_allows_are_allowed_in_its_tests() {
+    for (runner, target, _) in &ONCE[1..] {
+        let ran = Run::start(*runner, target, &["allowing::"], 1, "").finish();
+        assert!(ran.has_passed && ran.text.contains("1 passed"), "{}", ran.text);
     }
 }
 

@@ -157,6 +157,15 @@ fn an_exit_outside_the_teardown_still_fails_the_test() {
 }
 
 #[test]
+fn a_teardown_excuses_no_trap() {
+    for test in ["dangles_plain", "dangles_annotated", "dangles_after_an_error"] {
+        let ran = Run::start(Runner::Libtest, "failures", &[test], 1, "").finish();
+        let headline = ran.text.lines().find(|line| line.contains("killed by signal 11 (SIGSEGV)"));
+        assert!(!ran.has_passed && headline.is_some_and(|line| line.contains(&planted("dangle"))), "{}", ran.text);
+    }
+}
+
+#[test]
 fn a_probe_that_uses_up_a_server_is_named() {
     let section = other(Runner::Libtest, "probes_the_only_connection");
     assert!(
@@ -174,7 +183,9 @@ fn a_crash_precedes_the_exit_of_an_ignored_client() {
 
 #[test]
 fn threads_belong_to_their_test_and_pools_break_no_test() {
-    for (module, threads) in [("serial::", 1), ("plain_owner::", 2), ("annotated_owner::", 2)] {
+    for (module, threads) in
+        [("serial::", 1), ("plain_owner::", 2), ("annotated_owner::", 2), ("job_with_a_thread::", 2)]
+    {
         let ran = Run::start(Runner::Libtest, "threads", &[module], threads, "").finish();
         assert!(ran.has_passed && ran.text.contains("3 passed"), "{}", ran.text);
     }

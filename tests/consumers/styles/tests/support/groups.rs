@@ -23,6 +23,14 @@ impl Notes {
         Ok(Self { address: server.address.clone(), prepared, host: std::process::id() })
     }
 
+    /// Also starts the host of another group, which clears up after dead hosts.
+    fn kill_host(&self) -> anyhow::Result<()> {
+        Command::new("sh").args(["-c", &format!("kill -KILL {}", self.host)]).status()?;
+        let mut other = Command::new(std::env::current_exe()?);
+        other.args(["--exact", "groups::crashing::b"]).env("STYLES_RECORD", "/dev/null");
+        Ok(other.status().map(drop)?)
+    }
+
     fn ping(&self, who: &str) {
         record(&format!("{who} {}", support::ask(&self.address, "ping").unwrap()));
     }
@@ -66,7 +74,7 @@ macro_rules! group {
                 match &*std::env::var("STYLES_MODE").unwrap_or_default() {
                     "segv" | "unnoticed" => drop(support::ask(&notes.address, "segv").unwrap_err()),
                     "deadlock" => drop(support::ask(&notes.address, "deadlock")?),
-                    "host_dies" => drop(Command::new("sh").args(["-c", &format!("kill -KILL {}", notes.host)]).status()),
+                    "host_dies" => notes.kill_host()?,
                     "test_hangs" => std::thread::park(),
                     _ => {}
                 }
@@ -173,5 +181,50 @@ mod outer {
         fn b(notes: &Notes) {
             notes.ping("test");
         }
+    }
+}
+
+#[peer_group]
+mod optional {
+    use super::*;
+
+    #[init_per_group(shared)]
+    fn start() -> peer::Result<Notes> {
+        Notes::start()
+    }
+
+    #[end_per_group]
+    fn stop() {
+        panic!("the cleanup has failed");
+    }
+
+    #[peer_group]
+    mod missing {
+        use super::*;
+
+        #[init_per_group(shared)]
+        fn start() {
+            skip("no cache here");
+        }
+
+        #[peer_test]
+        fn a() {}
+    }
+}
+
+#[peer_group]
+mod allowing {
+    use super::*;
+
+    #[init_per_group(shared)]
+    fn start() {
+        peer::allow(peer::Warning::Exit);
+    }
+
+    #[peer_test(strict)]
+    fn a() {
+        let server = Server::start(Guard::None, &["once"]);
+        server.ask("ping").unwrap();
+        Server::wait_unaware(&server.peer);
     }
 }

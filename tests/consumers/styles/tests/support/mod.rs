@@ -101,6 +101,7 @@ pub fn scenario(name: &str, guard: Guard, check: fn(anyhow::Result<u32>) -> anyh
     match name {
         "healthy" => check(Cluster::start(guard, "follow").1.ask("ping")),
         "wrong" => check(Cluster::start(guard, "cling").1.ask("ping").and_then(|_| anyhow::bail!("a wrong note"))),
+        "dangles" => check(Cluster::start(guard, "dangle").1.ask("ping")),
         "unnoticed" => {
             let server = Server::start(guard, &[]);
             server.ask("segv").unwrap_err();
