@@ -95,7 +95,8 @@ pub(super) async fn copy(
     copied.options = Arc::downgrade(options);
     let mut outdated = None;
     for (file, placed) in files.iter().zip(&placed) {
-        let is_new = copied.paths.insert(file.to.clone(), source(file)).is_none_or(|before| before != source(file));
+        let now = source(file);
+        let is_new = copied.paths.insert(file.to.clone(), now.clone()).is_none_or(|before| before != now);
         if is_new && *placed != Placed::Equal {
             outdated.get_or_insert_with(|| file.to.clone());
         }
