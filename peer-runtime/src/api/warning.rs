@@ -141,7 +141,8 @@ impl Policy {
         Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
     }
 
-    pub(crate) fn allows(self, kind: Warning) -> bool {
+    /// Whether this kind of warning is expected.
+    pub fn allows(self, kind: Warning) -> bool {
         self.allowed >> kind as u32 & 1 == 1
     }
 

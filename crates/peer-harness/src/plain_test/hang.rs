@@ -5,7 +5,10 @@ use std::time::Duration;
 
 use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
+use peer_report::cause::evidence::Panic;
+use peer_report::cause::first_cause::{Counted, Finding};
 use peer_report::problem::Problem;
+use peer_runtime::api::warning::Warning;
 use peer_runtime::scope::Scope;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
@@ -57,7 +60,12 @@ impl Drop for Alarm {
 /// The test may just be slow, so only a defect is worth a report. Returns whether there is one.
 fn report_defect(scope: &Scope, age: Duration) -> bool {
     let outcome = evidence::diagnosed(scope, evidence::now(scope, Some(Problem::TimedOut(age))));
-    outcome.attempt.has_proof().then(|| PlainReport::new(scope.name(), outcome).print()).is_some()
+    let is_expected = |proof: &Counted| {
+        matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
+            && scope.incidents().policy().allows(Warning::Panic)
+    };
+    let has_defect = outcome.attempt.diagnosis().cause.is_some_and(|cause| !cause.proofs.iter().all(is_expected));
+    has_defect.then(|| PlainReport::new(scope.name(), outcome).print()).is_some()
 }
 
 fn report_interrupted() {

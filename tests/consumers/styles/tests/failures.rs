@@ -67,6 +67,19 @@ mod others {
     use super::*;
 
     #[test]
+    fn pings() {
+        Server::start(Guard::None, &[]).ask("ping").unwrap();
+    }
+
+    #[test]
+    fn is_slow_after_an_allowed_panic() {
+        peer::allow(peer::Warning::Panic);
+        let server = Server::start(Guard::None, &[]);
+        server.ask("panic").unwrap_err();
+        std::thread::park_timeout(Duration::from_secs(4));
+    }
+
+    #[test]
     fn returns_an_exit_code() -> ExitCode {
         Server::start(Guard::Kill, &[]).ask("before the exit code").unwrap();
         ExitCode::FAILURE

@@ -62,7 +62,7 @@ fn an_executable_that_is_older_than_its_sources_is_a_warning() {
     fs::write(program.with_extension("d"), format!("{}: {}\n", program.display(), source.display())).unwrap();
     std::os::unix::fs::symlink(peer::cargo_bin("notes").unwrap(), &program).unwrap();
     let variable = format!("STYLES_SERVER={}", program.display());
-    let tests = ["env", "PEER_STRICT=1", &variable, executable("failures").to_str().unwrap(), "healthy::plain"];
+    let tests = ["env", "PEER_STRICT=1", &variable, executable("failures").to_str().unwrap(), "others::pings"];
     let fresh = Run::of(&tests, "").finish();
     assert!(fresh.has_passed, "{}", fresh.text);
     fs::write(&source, "").unwrap();

@@ -68,7 +68,9 @@ impl Run {
                 ]
             }
         };
-        Self::of(&[&command, filters].concat(), mode)
+        // A build in each run would count against the time-out attributes of the tests.
+        let server = format!("STYLES_SERVER={}", peer::cargo_bin("notes").unwrap().display());
+        Self::of(&[&["env", &server], &command[..], filters].concat(), mode)
     }
 
     pub fn of(command: &[&str], mode: &str) -> Self {

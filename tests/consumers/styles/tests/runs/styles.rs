@@ -138,6 +138,13 @@ fn a_plain_test_that_hangs_is_reported_while_it_runs() {
 }
 
 #[test]
+fn a_slow_plain_test_is_not_reported_for_a_panic_that_it_allows() {
+    let program = executable("failures").to_str().unwrap();
+    let ran = Run::of(&["env", "PEER_TIMETRAP_FACTOR=0.02", program, "is_slow_after_an_allowed_panic"], "").finish();
+    assert!(ran.has_passed && !ran.text.contains("is still running after"), "{}", ran.text);
+}
+
+#[test]
 fn a_plain_test_that_nextest_terminates_is_reported() {
     let run = Run::start(Runner::Nextest, "failures", &["hangs_for_ever"], 1, "");
     send("TERM", run.recorded("hangs")[0]);
