@@ -9,7 +9,7 @@ use std::os::fd::AsFd;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::timeouts::UNLIMITED;
 use peer_base::util::{io_thread, threads};
@@ -138,11 +138,11 @@ fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
     let _ = inputs.send(Input::Open(test, Arc::clone(stream)));
     let (closing, stream) = loop {
         match (wire::receive(stream), SCOPE.get()) {
-            (Ok(Request::Diagnose { problem, took, ago }), Some(scope)) => {
-                let _ = wire::send(stream, &diagnose(scope, problem, took, ago));
+            (Ok(Request::Diagnose { problem, began, ago }), Some(scope)) => {
+                let _ = wire::send(stream, &diagnose(scope, problem, began, ago));
             }
-            (Ok(Request::Share { test, took, policy }), Some(scope)) => {
-                let since = Instant::now().checked_sub(took).unwrap_or(scope.since());
+            (Ok(Request::Share { test, began, policy }), Some(scope)) => {
+                let since = Instant::now().checked_sub(began.elapsed().unwrap_or_default()).unwrap_or(scope.since());
                 scope::settle_fully(scope);
                 io_thread::handle().block_on(scope.finish_crashes());
                 scope.adopt_policy(&test, since, policy);
@@ -155,9 +155,10 @@ fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
     let _ = inputs.send(Input::Close { closing, is_host, stream });
 }
 
-/// Collects the evidence for a test that began `took` ago, and failed `ago`.
-fn diagnose(scope: &Scope, problem: Problem, took: Duration, ago: Duration) -> Remote {
+/// Collects the evidence for a test that `began` at this time, and failed `ago`.
+fn diagnose(scope: &Scope, problem: Problem, began: SystemTime, ago: Duration) -> Remote {
     let (now, age) = (Instant::now(), scope.since().elapsed());
+    let took = began.elapsed().unwrap_or_default();
     scope::settle_fully(scope);
     io_thread::handle().block_on(scope.finish_crashes());
     // This process learns of an exit by itself, and may do so after the test has seen its connection close.

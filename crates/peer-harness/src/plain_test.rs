@@ -277,6 +277,7 @@ fn printed_failure(failure: &Failure) {
     }
     // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
     with_test(|test, is_own| {
-        (is_own && !*IS_OBSERVED && thread::prints_result()).then(|| test.may_have_failed(problem()))
+        (is_own && !(*IS_OBSERVED && os::observes_errors()) && thread::prints_result())
+            .then(|| test.may_have_failed(problem()))
     });
 }

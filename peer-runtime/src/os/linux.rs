@@ -18,7 +18,7 @@ pub(crate) use files::OPEN_TO_ENTER;
 pub use files::written_files;
 #[cfg(hosts)]
 pub(crate) use libraries::libraries;
-pub use libtest::observe_tests;
+pub use libtest::{observe_tests, observes_errors};
 pub use limits::read_limits;
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;

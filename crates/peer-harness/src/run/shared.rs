@@ -13,7 +13,7 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
@@ -81,7 +81,8 @@ impl Client {
             Some(Problem::Rank(failure)) => Problem::error(&failure.message),
             Some(problem) => problem.clone(),
         };
-        let request = Request::Diagnose { problem, took: since.elapsed(), ago: failed_at.elapsed() };
+        let request =
+            Request::Diagnose { problem, began: SystemTime::now() - since.elapsed(), ago: failed_at.elapsed() };
         match self.ask::<Remote>(&request, Some(DIAGNOSIS)) {
             Ok(remote) => remote.add_to(attempt),
             Err(_) => attempt.comments.push(self.lost().to_string()),
@@ -104,7 +105,8 @@ impl Client {
     pub(super) fn share_policy(&self, test: &Scope) {
         let policy = test.incidents().policy();
         if policy != Policy::default() {
-            let request = Request::Share { test: test.name().to_owned(), took: test.since().elapsed(), policy };
+            let began = SystemTime::now() - test.since().elapsed();
+            let request = Request::Share { test: test.name().to_owned(), began, policy };
             // The loss of the host is reported when the client closes.
             let _ = self.ask::<()>(&request, Some(DIAGNOSIS));
         }

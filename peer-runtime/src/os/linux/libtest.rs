@@ -20,22 +20,23 @@ type SetCapture = fn(Capture) -> Capture;
 struct Observed {
     on_error: fn(Arguments<'_>, Print),
     on_release: fn(),
-    print: Print,
+    /// `None` if no test returns a `Result`, or if the linker has removed the entry, as GNU ld does.
+    print: Option<Print>,
     set_capture: SetCapture,
 }
 
 static OBSERVED: OnceLock<Observed> = OnceLock::new();
 
 /// Calls `on_error` in place of the function that prints the error of a test, which it receives. Calls `on_release` just
-/// before libtest stops capturing the output of a thread. Returns false if that is not possible.
+/// before libtest stops capturing the output of a thread. Returns false if the latter is not possible. For the former,
+/// see [`observes_errors`].
 pub fn observe_tests(on_error: fn(Arguments<'_>, Print), on_release: fn()) -> bool {
     let [printing, capturing] = [libtest::PRINTS_RESULT, libtest::SETS_CAPTURE].map(|it| Functions::named(it).slot());
     let Some((capture_slot, set_capture)) = capturing else { return false };
-    // An executable in which no test returns a `Result` lacks the function that prints.
     let (print_slot, print) = printing.unzip();
     // SAFETY: the standard library defines the two functions with these types, and the same compiler has built it.
     unsafe {
-        let print = print.map_or((|_| ()) as Print, |print| transmute::<usize, Print>(print));
+        let print = print.map(|print| transmute::<usize, Print>(print));
         let set_capture = transmute::<usize, SetCapture>(set_capture);
         OBSERVED.set(Observed { on_error, on_release, print, set_capture }).is_ok()
             && print_slot.is_none_or(|slot| write_slot(slot, print_error as Print as usize))
@@ -43,8 +44,15 @@ pub fn observe_tests(on_error: fn(Arguments<'_>, Print), on_release: fn()) -> bo
     }
 }
 
+/// Whether [`observe_tests`] has replaced the function that prints the error of a test.
+pub fn observes_errors() -> bool {
+    OBSERVED.get().is_some_and(|observed| observed.print.is_some())
+}
+
 fn print_error(error: Arguments<'_>) {
-    OBSERVED.get().inspect(|observed| (observed.on_error)(error, observed.print));
+    if let Some(Observed { on_error, print: Some(print), .. }) = OBSERVED.get() {
+        on_error(error, *print);
+    }
 }
 
 fn change_capture(capture: Capture) -> Capture {

@@ -38,6 +38,10 @@ pub fn observe_tests(_: fn(std::fmt::Arguments<'_>, fn(std::fmt::Arguments<'_>))
     false
 }
 
+pub fn observes_errors() -> bool {
+    false
+}
+
 pub fn stderr_of(_: u32) -> Option<std::fs::File> {
     None
 }

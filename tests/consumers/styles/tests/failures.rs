@@ -90,7 +90,9 @@ mod others {
     fn is_timed_out() {
         let server = Server::start(Guard::Kill, &[]);
         server.ask("deadlock").unwrap_err();
-        std::thread::park();
+        loop {
+            std::thread::park();
+        }
     }
 
     #[test]
@@ -140,7 +142,9 @@ mod others {
         let server = Server::start(Guard::Kill, &[]);
         server.ask("deadlock").unwrap_err();
         support::record(&format!("hangs {}", std::process::id()));
-        std::thread::park();
+        loop {
+            std::thread::park();
+        }
     }
 
     #[peer_test]
@@ -164,8 +168,12 @@ mod others {
     fn drops_a_connection() {
         let upstream = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let follower = Server::start(Guard::None, &["follow", &upstream.local_addr().unwrap().to_string()]);
+        let state = format!("/proc/{}/stat", follower.peer.os_pid().unwrap());
         drop(upstream);
-        Server::wait_unaware(&follower.peer);
+        // The test must return right after the exit, so it cannot wait for the longer pauses of `wait_unaware`.
+        while std::fs::read_to_string(&state).is_ok_and(|state| !state.contains(") Z ")) {
+            std::thread::yield_now();
+        }
     }
 
     #[peer_test]

@@ -2,7 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use peer_node::api::codec;
 use peer_report::problem::Problem;
@@ -19,10 +19,11 @@ pub(crate) const HOST: &str = "--peer-fixture";
 pub(crate) enum Request {
     /// The first request. `test` is `None` if the client is the host of a nested group. The reply is [`Opened`].
     Open { test: Option<String> },
-    /// A test that began `took` ago has failed `ago`. The reply is a [`Remote`].
-    Diagnose { problem: Problem, took: Duration, ago: Duration },
-    /// A test that began `took` ago has ended with this policy. The reply is `()`.
-    Share { test: String, took: Duration, policy: Policy },
+    /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
+    /// delay of the request does not hide its first events.
+    Diagnose { problem: Problem, began: SystemTime, ago: Duration },
+    /// A test has ended with this policy. The reply is `()`.
+    Share { test: String, began: SystemTime, policy: Policy },
     /// The last request. The reply is [`Closed`].
     Close(Closing),
 }

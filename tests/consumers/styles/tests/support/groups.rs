@@ -75,7 +75,9 @@ macro_rules! group {
                     "segv" | "unnoticed" => drop(support::ask(&notes.address, "segv").unwrap_err()),
                     "deadlock" => drop(support::ask(&notes.address, "deadlock")?),
                     "host_dies" => notes.kill_host()?,
-                    "test_hangs" => std::thread::park(),
+                    "test_hangs" => loop {
+ std::thread::park();
+},
                     _ => {}
                 }
                 Ok(())
