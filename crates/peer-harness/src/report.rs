@@ -13,6 +13,7 @@ mod human;
 mod json;
 #[cfg(feature = "junit")]
 mod junit;
+mod length;
 mod libtest;
 #[cfg(feature = "harness")]
 mod libtest_json;

@@ -96,6 +96,8 @@ pub struct Crash {
     pub location: Option<Location>,
     /// Whether the test had asked the peer to stop.
     pub was_stopping: bool,
+    /// Whether that stop took too long, so that the peer was killed.
+    pub has_hung: bool,
     /// Says what the test had just dropped, if that may be the reason for the exit.
     pub dropped: Option<String>,
 }
@@ -288,7 +290,12 @@ impl fmt::Display for Problem {
                 if exits.iter().any(|exit| !exit.was_stopping) {
                     f.write_str("\n  help: if the test expects this exit, wait for it with the peer's `gone()`")?;
                 }
-                if exits.iter().any(|exit| exit.was_stopping) {
+                if exits.iter().any(|exit| exit.has_hung) {
+                    f.write_str(
+                        "\n  help: if a healthy stop takes this long, raise the limit in the option `shutdown`",
+                    )?;
+                }
+                if exits.iter().any(|exit| exit.was_stopping && !exit.has_hung) {
                     f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
                 }
                 Ok(())

@@ -72,6 +72,11 @@ impl UnexpectedExit {
         matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
     }
 
+    /// Whether the peer was killed because its stop took too long.
+    pub fn has_hung(&self) -> bool {
+        self.was_stopping() && self.ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some())
+    }
+
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.
     pub fn what_happened(&self) -> String {
         let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };

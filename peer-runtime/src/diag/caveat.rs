@@ -61,8 +61,8 @@ pub enum Doubt {
     FileNotCopied { node: String, path: PathBuf },
     /// The program of a peer is older than its sources, as this text says.
     Outdated(String),
-    /// A node did not stop when asked, and was killed with SIGKILL.
-    Killed { node: String, why: Escalation },
+    /// A node did not stop when asked, and was killed with SIGKILL. `place` says where it hung.
+    Killed { node: String, why: Escalation, place: Option<String> },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
@@ -192,7 +192,10 @@ impl fmt::Display for Doubt {
                      write the file into the node's `priv_dir()`"
                 )
             }
-            Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
+            Self::Killed { node, why, place } => {
+                write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
+                place.iter().try_for_each(|place| write!(f, "; it hung: {place}"))
+            }
             Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }

@@ -76,7 +76,11 @@ pub(super) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
 fn record(peer: &Incarnation, ending: &Ending, at: Instant, bond: Bond) -> UnexpectedExit {
     let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
         Some(limit) if ending.cause() == Cause::FailedStop => {
-            Some(Explanation::without_location(format!("it took longer than {}", display(limit))))
+            let (text, hang) = (format!("it hung for {}", display(limit)), peer.crash_site.explain_hang());
+            Some(hang.map_or_else(
+                || Explanation::without_location(&text),
+                |it| Explanation { text: format!("{text}: {}", it.text), ..it },
+            ))
         }
         _ => peer.explanation(&ending.exit).or_else(|| used_up(peer, ending, at)),
     };

@@ -10,6 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::api::barrier::{Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::diag::error::Break;
+use peer_report::cause::evidence::MissedBarrier;
 
 use super::peers::Peers;
 use crate::origin::{Incarnation, Snapshot};
@@ -31,6 +32,8 @@ pub struct Barriers {
     peers: Arc<Peers>,
     table: Mutex<Table>,
     participants: Mutex<Participants>,
+    /// The barrier that has timed out last.
+    missed: Mutex<Option<MissedBarrier>>,
 }
 
 /// The participants that a barrier waits for, unless it counts arrivals with `parties`.
@@ -54,7 +57,8 @@ pub(super) struct Caller {
 impl Barriers {
     pub(super) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
         let participants = Mutex::new(Participants::NodesAndOrigin);
-        let barriers = Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants });
+        let barriers =
+            Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants, missed: Mutex::default() });
         let mut all = OPEN.lock();
         all.retain(|barriers| barriers.strong_count() > 0);
         all.push(Arc::downgrade(&barriers));
@@ -157,6 +161,8 @@ impl Barriers {
         let waits = table.waits(|_| true);
         drop(table);
         let nodes: Vec<Snapshot> = self.nodes().iter().map(Snapshot::of).collect();
+        let missing = nodes.iter().filter(|node| !meeting.has_node(node.name())).map(Snapshot::id).collect();
+        *self.missed.lock() = Some(MissedBarrier { name: name.to_owned(), missing });
         let whose = meeting.waiting.iter().find(|one| one.id == id && one.who == *who);
         let whose = whose.map_or("a participant", |one| one.label.as_str());
         let origin = self.waits_for_origin().then(|| self.origin_label());
@@ -219,6 +225,11 @@ impl Barriers {
         let meetings = table.take_concerned(name);
         drop(table);
         break_all(meetings, &broken);
+    }
+
+    /// Returns the barrier that has timed out last.
+    pub fn missed(&self) -> Option<MissedBarrier> {
+        self.missed.lock().clone()
     }
 
     /// Returns the barriers at which `node` is waiting, each with the time waited so far.

@@ -28,6 +28,9 @@ const SETTLED_FULLY: Duration = Duration::from_secs(10);
 pub fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
+    if scope.and_outer().any(|scope| !scope.incidents().printed().is_empty()) {
+        peer_inspect::count_replies();
+    }
 }
 
 /// Reads the output that the peers of `scope` have printed so far.

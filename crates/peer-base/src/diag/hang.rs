@@ -74,6 +74,10 @@ pub struct Request {
     pub node: NodeId,
     /// The node's port.
     pub port: u16,
+    /// The name of that port, if the test has declared one.
+    pub port_name: Option<String>,
+    /// How long before the failure the client gave up, if the test did not fail at once.
+    pub ended: Option<Duration>,
     /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
     /// of the connection.
     pub waited: Option<Duration>,

@@ -6,7 +6,7 @@ use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
-use peer_report::cause::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use peer_report::cause::evidence::{Call, Evidence, Exit, MissedBarrier, Panic, Relation, Role, Symptom};
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
@@ -36,17 +36,26 @@ impl Failure<'_> {
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
         sort::by_key(&mut hang.requests, |request| !mentions(text, &format!(":{}", request.port)));
-        let symptom = self.symptom(text);
+        let mut missed = self.scope.and_outer().filter_map(|scope| scope.barriers().missed());
+        let barrier = missed.find(|it| text.contains(&format!("barrier `{}`", it.name)) && self.problem.is_timeout());
+        let symptom = self.symptom(text, barrier.as_ref());
         let (exits, calls) = (self.exits(), self.calls(&hang, text));
         let panics = self.panics(text, &symptom, &exits);
-        let nodes: Vec<_> = self.peers.all().map(Snapshot::id).collect();
-        let until = self.at.saturating_duration_since(self.scope.since());
-        let facts = NodeFacts::of(&self.peers.readings, &nodes, self.output, until);
-        Evidence { symptom, exits, panics, hang, calls, facts, place: self.peers.place.clone() }
+        // The facts follow when the output is complete.
+        Evidence {
+            symptom,
+            exits,
+            panics,
+            hang,
+            calls,
+            barrier,
+            facts: NodeFacts::default(),
+            place: self.peers.place.clone(),
+        }
     }
 
     /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
-    fn symptom(&self, text: &str) -> Symptom {
+    fn symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         let error = self.problem.own_error();
         let is_subject = |name: &str| self.problem.node().is_some_and(|node| node.split('@').next() == Some(name));
         let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.is_panic());
@@ -55,15 +64,18 @@ impl Failure<'_> {
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
         names.retain(|name| is_subject(name) || mentions(text, name));
         sort::by_key(&mut names, |name| !is_subject(name));
+        // The error of a barrier also names the nodes that have arrived.
+        let missing = barrier.map(|barrier| barrier.missing.clone()).filter(|missing| !missing.is_empty());
         Symptom {
             has_waited: self.problem.is_timeout(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
-            is_barrier: error.is_some_and(|error| error.is_barrier),
+            is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
             is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
-            is_explained: error.is_some_and(|error| error.is_of_node) || is_rank_panic && !self.problem.is_timeout(),
+            is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
+                || is_rank_panic && !self.problem.is_timeout(),
             is_invalid_history: false,
-            nodes: names.into_iter().map(|name| self.peers.id(name)).collect(),
+            nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }
     }
 
@@ -142,7 +154,8 @@ impl Failure<'_> {
                 None => (raised_at, None),
             };
             let lacks_backtrace = caller.lacks_backtrace;
-            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role })
+            let replies = self.peers.panics.replies_after(panic);
+            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role, replies })
         };
         printed.iter().enumerate().filter_map(panic).collect()
     }

@@ -55,6 +55,7 @@ impl Consequences {
                 text: exit.to_string(),
                 location: exit.location().cloned(),
                 was_stopping: exit.was_stopping(),
+                has_hung: exit.has_hung(),
                 dropped: dropped.map(|dropped| dropped.to_string()),
             };
             Some(Problem::UnnoticedCrash(exits.into_iter().map(crash).collect()))
@@ -146,7 +147,7 @@ mod tests {
         for number in (0..faults).chain(0..faults) {
             incidents.raise(Doubt::NoTraffic(number.to_string()));
         }
-        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended });
+        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended, place: None });
         Consequences::of(incidents.settle(|_| false), ended)
     }
 

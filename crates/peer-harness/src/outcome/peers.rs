@@ -54,6 +54,24 @@ struct BeforeDrop {
     is_inspected: bool,
 }
 
+/// The failure for which the peers are inspected.
+struct Moment {
+    failed_at: Instant,
+    /// Whether to ask the nodes where their async functions wait.
+    with_awaits: bool,
+    is_interrupted: bool,
+    /// Whether the failure may be the time-out of a client's request that has ended long before.
+    may_be_late: bool,
+}
+
+impl Moment {
+    fn of(problem: &Problem) -> Self {
+        let (with_awaits, is_interrupted) = (problem.is_timeout(), matches!(problem, Problem::Interrupted));
+        let may_be_late = problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
+        Self { failed_at: problem.at(), with_awaits, is_interrupted, may_be_late }
+    }
+}
+
 impl Peers {
     /// Takes a snapshot of the peers of this scope and of the groups around it.
     pub(crate) fn of(scope: &Scope) -> Self {
@@ -68,8 +86,7 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
-        let now =
-            || Self::inspected(scope, problem.at(), problem.is_timeout(), matches!(problem, Problem::Interrupted));
+        let now = || Self::inspected(scope, Moment::of(problem));
         // A helper that owns the guard may have returned its error to a caller that panics.
         let is_all_dropped =
             || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
@@ -83,12 +100,12 @@ impl Peers {
         }
     }
 
-    fn inspected(scope: &Scope, failed_at: Instant, with_awaits: bool, is_interrupted: bool) -> Self {
+    fn inspected(scope: &Scope, Moment { failed_at, with_awaits, is_interrupted, may_be_late }: Moment) -> Self {
         let readings = Self::of(scope).read_limits();
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, with_awaits, deadline);
         let left = deadline.left();
-        peers.stacks.inspect(failed_at, is_interrupted, &peers.functions());
+        peers.stacks.inspect(may_be_late.then(|| scope.since()), failed_at, is_interrupted, &peers.functions());
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
     }
 
@@ -106,7 +123,8 @@ impl Peers {
         let has_polled = scope.lane().polled_until().is_some_and(|until| at < until + AT_ONCE);
         let pids: Vec<_> = peers.all().filter_map(|peer| peer.process()?.1).collect();
         let is_inspected = is_failing || has_calls || has_polled || peer_inspect::may_hang(&pids);
-        let peers = if is_inspected { Self::inspected(scope, at, has_calls, false) } else { peers };
+        let moment = Moment { failed_at: at, with_awaits: has_calls, is_interrupted: false, may_be_late: true };
+        let peers = if is_inspected { Self::inspected(scope, moment) } else { peers };
         (is_inspected || is_first_server).then(|| Arc::new(BeforeDrop { peers, at, is_inspected }) as View)
     }
 
@@ -123,7 +141,7 @@ impl Peers {
     #[cfg(feature = "harness")]
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
-        peers.stacks.inspect(Instant::now(), false, &peers.functions());
+        peers.stacks.inspect(None, Instant::now(), false, &peers.functions());
         peers
     }
 
@@ -162,7 +180,7 @@ impl Peers {
         self.listed().find(|peer| peer.name() == name).map_or_else(|| NodeId::named(name), Snapshot::id)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> + Clone {
         self.own.iter().chain(&self.of_groups)
     }
 

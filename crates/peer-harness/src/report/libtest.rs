@@ -10,10 +10,10 @@ use std::io::{self, IsTerminal};
 use peer_base::util::timeouts::debugged;
 use peer_base::util::{sanitize, setting};
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, round};
+use peer_report::render::result::round;
 use peer_report::verdict::ShouldPanic;
 
-use super::{plain, uncaptured};
+use super::{length, plain, uncaptured};
 use crate::event::Event;
 use crate::outcome::Finished;
 use crate::report::notes;
@@ -127,7 +127,7 @@ impl Libtest {
                 .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
                 .for_each(|line| self.print(Palette::Plain, &line));
         }
-        let result = Rendered::of(report);
+        let result = length::for_terminal(report);
         for (at, earlier) in result.earlier.iter().enumerate() {
             self.print(
                 Palette::Plain,

@@ -7,7 +7,7 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
 
-use super::plain;
+use super::{length, plain};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::report::notes;
 use crate::runner;
@@ -28,7 +28,7 @@ impl PlainReport {
             super::bundle::add_comments(&mut finished.report, problem);
         }
         let mut report = finished.report;
-        let result = Rendered::of(&report);
+        let result = length::for_terminal(&report);
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
         for attempt in &mut report.attempts {

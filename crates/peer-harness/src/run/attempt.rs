@@ -148,6 +148,7 @@ pub(super) fn run(
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
         around.hosts.iter().for_each(|host| host.add_evidence(&mut outcome.attempt, scope.since(), at));
+        outcome.add_facts();
     }
     outcome.attempt.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the

@@ -108,6 +108,7 @@ impl GroupScope {
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
+        outcome.add_facts();
         nemesis::add_evidence(&mut outcome, &scope);
         Box::new(outcome)
     }

@@ -68,7 +68,7 @@ enum WorkerEvent {
     /// The worker thread has dropped its runtime and is exiting.
     Released,
     /// The source location at which the latest job is waiting.
-    Place(Option<Trace>),
+    Place(awaits::Suspended),
 }
 
 struct Task {
@@ -267,7 +267,7 @@ impl Worker {
         let deadline = Deadline::after(PLACE);
         while let Ok(event) = self.next_event(deadline) {
             match event {
-                WorkerEvent::Place(place) => return place,
+                WorkerEvent::Place(place) => return place.trace(),
                 event => self.note(event),
             }
         }

@@ -1,6 +1,6 @@
 //! Decides quickly whether a node may hang. A whole inspection is too slow for a test that may yet pass.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peer_base::util::timeouts::Deadline;
 
@@ -14,11 +14,17 @@ const ATTENDS: Duration = Duration::from_millis(250);
 const WAKES: Duration = Duration::from_millis(20);
 const BETWEEN_LOOKS: Duration = Duration::from_millis(1);
 
-/// Whether this process has just had an unanswered request, or one of these processes neglects a socket.
+/// Whether this process has had an unanswered request, or one of these processes neglects a socket.
 pub fn may_hang(pids: &[u32]) -> bool {
-    let is_unanswered = |seen: connections::Seen| seen.may_explain(Instant::now()) && seen.age() >= YOUNGEST;
-    let requests = if pids.is_empty() { Vec::new() } else { unanswered::read_connections().0 };
-    requests.iter().filter_map(|it| it.framed).any(is_unanswered) || pids.iter().any(|pid| neglects_socket(*pid))
+    if pids.is_empty() {
+        return false;
+    }
+    let (all, now) = unanswered::read_connections();
+    let is_unanswered =
+        |seen: connections::Seen| seen.may_explain(&connections::period(None, now)) && seen.age() >= YOUNGEST;
+    all.iter().filter_map(|it| it.framed).any(is_unanswered)
+        || unanswered::has_abandoned(pids, &all, now)
+        || pids.iter().any(|pid| neglects_socket(*pid))
 }
 
 /// A healthy server soon reads what has arrived, accepts a new connection, and closes one that its client has closed.

@@ -20,6 +20,8 @@ pub struct Evidence {
     pub hang: Hang,
     pub calls: Vec<Call>,
     pub facts: NodeFacts,
+    /// The barrier whose time-out the failure reports.
+    pub barrier: Option<MissedBarrier>,
     /// The source location at which the test itself was waiting when it timed out.
     pub place: Option<Place>,
 }
@@ -43,6 +45,14 @@ pub struct Symptom {
     pub is_invalid_history: bool,
     /// The nodes that the failure message mentions.
     pub nodes: Vec<NodeId>,
+}
+
+/// A barrier that has timed out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissedBarrier {
+    pub name: String,
+    /// The nodes that had not arrived.
+    pub missing: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +102,8 @@ pub struct Panic {
     /// The exit status or the signal, if the panic terminated the node.
     pub status: Option<String>,
     pub role: Role,
+    /// How many calls and requests the nodes are known to have answered between the panic and the failure.
+    pub replies: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

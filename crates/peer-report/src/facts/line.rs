@@ -29,6 +29,12 @@ pub enum LineKind {
 }
 
 impl Line {
+    /// The first clause of a note, without the `[peer]` before it.
+    pub fn note(&self) -> &str {
+        let text = self.text.split_once("] ").map_or(&*self.text, |(_, text)| text);
+        text.split_once("; ").map_or(text, |(first, _)| first)
+    }
+
     pub fn bytes(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }
