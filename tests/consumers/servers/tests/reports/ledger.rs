@@ -14,13 +14,16 @@ const GRACE: Duration = Duration::from_millis(500);
 async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
     let (ports, mut nodes) = ([peer::free_port()?, peer::free_port()?, peer::free_port()?], Vec::new());
     for (at, port) in ports.into_iter().enumerate() {
-        let (args, env) = ([port, ports[0], ports[1], ports[2]], [("BUG", if at == 1 { bug } else { "" })]);
-        let (exec, shutdown) = (env!("CARGO_BIN_EXE_ledger"), Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }));
+        let (args, env) = ([port, ports[0], ports[1], ports[2]].map(|it| it.to_string()), [("BUG", if at == 1 { bug } else { "" })]);
+        let (exec, shutdown) =
+            (env!("CARGO_BIN_EXE_ledger"), Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }));
         nodes.push(ct_peer!({ exec: exec, args: args, env: env, ports: [("rpc", port)], shutdown: shutdown }).await?);
     }
     for node in &nodes {
         for other in nodes.iter().filter(|other| other.name() != node.name()) {
-            let slow = |line: &peer::Line| line.text().contains("is slow") && line.text().contains(&other.port("rpc").to_string());
+            let slow = |line: &peer::Line| {
+                line.text().contains("is slow") && line.text().contains(&other.port("rpc").to_string())
+            };
             eventually(PATIENT, async || node.all_output().iter().filter(|line| slow(line)).count() > 9).await?;
         }
     }
@@ -59,7 +62,7 @@ case!(a_single_warning_is_the_first_fact, reads_its_blob(), |report: Report| {
 
 #[test]
 fn the_terminal_has_one_screen_unless_it_must_have_all() {
-    let run = |variables| Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables);
+    let run = |variables: &[(&str, &str)]| Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables);
     let brief = run(&[("RUST_BACKTRACE", "1")]);
     assert!(brief.lines() <= 40 && !brief.0.contains("options:") && !brief.0.contains("os pid"));
     brief.says(" | assert_eq!(client.ask(\"get a\")?, \"ok\");");
@@ -92,7 +95,9 @@ async fn asks_a_killed_node() -> peer::Result {
 
 case!(the_faults_of_the_test_explain_errors_and_absent_nodes, asks_a_killed_node(), |report: Report| {
     let line = |part| report.first_block().lines().position(|line| line.contains(part)).expect(part);
-    assert!(line("is down: stopped") == line("is down: killed by signal 9") && line("is slow") < line("link to peer lost"));
+    assert!(
+        line("is down: stopped") == line("is down: killed by signal 9") && line("is slow") < line("link to peer lost")
+    );
     assert_eq!([line("after the test's fault at "), line("lost port=")], [line("link to peer lost"); 2]);
     assert!(report.first_block().lines().nth(line("lost port=")).unwrap().contains(" is \"rpc\" of `"));
     assert_eq!([line("killed by `kill` at "), line("` stopped at ")], [line("the test's last faults: "); 2]);

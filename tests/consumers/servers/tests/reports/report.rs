@@ -44,7 +44,8 @@ impl Report {
     /// How many lines it has, without the panic that libtest prints before it.
     pub fn lines(&self) -> usize {
         let before = self.0.split_once("\nrerun: ").expect("a report").0;
-        before[before.find("the cause is unknown").or_else(|| before.find("peer test `")).unwrap()..].lines().count() + 1
+        before[before.find("the cause is unknown").or_else(|| before.find("peer test `")).unwrap()..].lines().count()
+            + 1
     }
 
     /// Reads a file of its bundle.
