@@ -17,7 +17,7 @@ use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{Scope, UnlinkedExit};
 
 use super::node_panics::NodePanic;
-use super::peers::{AT_ONCE, Peers};
+use super::peers::{AT_ONCE, Peers, missed_barrier};
 
 /// A failed attempt.
 pub(super) struct Failure<'a> {
@@ -36,8 +36,7 @@ impl Failure<'_> {
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
         sort::by_key(&mut hang.requests, |request| !mentions(text, &format!(":{}", request.port)));
-        let mut missed = self.scope.and_outer().filter_map(|scope| scope.barriers().missed());
-        let barrier = missed.find(|it| text.contains(&format!("barrier `{}`", it.name)) && self.problem.is_timeout());
+        let barrier = missed_barrier(self.scope, self.problem);
         let symptom = self.symptom(text, barrier.as_ref());
         let (exits, calls) = (self.exits(), self.calls(&hang, text));
         let panics = self.panics(text, &symptom, &exits);
@@ -67,7 +66,7 @@ impl Failure<'_> {
         // The error of a barrier also names the nodes that have arrived.
         let missing = barrier.map(|barrier| barrier.missing.clone()).filter(|missing| !missing.is_empty());
         Symptom {
-            has_waited: self.problem.is_timeout(),
+            has_waited: self.problem.is_timeout() || barrier.is_some(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
             is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
             is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),

@@ -7,10 +7,12 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::{Deadline, QUESTIONS};
 use peer_inspect::{Functions, Stacks, Watch};
 use peer_node::protocol::registry;
+use peer_report::cause::evidence::MissedBarrier;
 use peer_report::cause::node_facts::Readings;
 use peer_report::facts::description::Description;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
+use peer_report::foreign::client_errors::mentions_timeout;
 use peer_report::problem::Problem;
 use peer_report::report::Nodes;
 use peer_runtime::origin::Snapshot;
@@ -65,8 +67,9 @@ struct Moment {
 }
 
 impl Moment {
-    fn of(problem: &Problem) -> Self {
-        let (with_awaits, is_interrupted) = (problem.is_timeout(), matches!(problem, Problem::Interrupted));
+    fn of(scope: &Scope, problem: &Problem) -> Self {
+        let with_awaits = problem.is_timeout() || missed_barrier(scope, problem).is_some();
+        let is_interrupted = matches!(problem, Problem::Interrupted);
         let may_be_late = problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
         Self { failed_at: problem.at(), with_awaits, is_interrupted, may_be_late }
     }
@@ -86,7 +89,7 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
-        let now = || Self::inspected(scope, Moment::of(problem));
+        let now = || Self::inspected(scope, Moment::of(scope, problem));
         // A helper that owns the guard may have returned its error to a caller that panics.
         let is_all_dropped =
             || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
@@ -214,6 +217,12 @@ impl Peers {
         let all = |peers: &[Snapshot]| peers.iter().map(|peer| described(peer, &running)).collect();
         Nodes { own: all(&self.own), of_groups: all(&self.of_groups), shared: all(&self.shared) }
     }
+}
+
+/// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
+pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
+    let (mut missed, text) = (scope.and_outer().filter_map(|scope| scope.barriers().missed()), problem.message());
+    missed.find(|barrier| text.contains(&format!("barrier `{}`", barrier.name)) && mentions_timeout(text))
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started

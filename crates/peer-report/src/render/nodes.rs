@@ -146,6 +146,7 @@ impl<'a> Details<'a> {
         let folded = if self.is_brief { shortened::output(self.lines(), self.failed_at) } else { Vec::new() };
         let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
         let _ = match self.lines().count() {
+            _ if lines.is_empty() => return String::new(),
             all if all == lines.len() => writeln!(text, ":"),
             all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
         };

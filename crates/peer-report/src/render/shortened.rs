@@ -7,7 +7,7 @@ use peer_base::diag::location::Location;
 use peer_base::util::{sanitize, sort, truncate};
 
 use crate::facts::files::Excerpt;
-use crate::facts::line::Line;
+use crate::facts::line::{Line, LineKind};
 use crate::foreign::backtraces::{self, Cutter};
 use crate::foreign::log_groups;
 use crate::foreign::log_lines::without_time;
@@ -57,9 +57,9 @@ fn line(text: &str) -> String {
 pub(super) fn output<'a>(all: impl Iterator<Item = &'a Line>, failed_at: Option<Duration>) -> Vec<Line> {
     let mut all: Vec<&Line> = all.collect();
     // A node may have died so early that all of its output was read after the failure.
-    if let Some(at) = failed_at.filter(|at| all.iter().any(|line| line.at <= *at)) {
-        all.retain(|line| line.at <= at);
-    }
+    let is_early = |line: &&Line| failed_at.is_none_or(|at| line.at <= at);
+    let has_early = all.iter().any(is_early);
+    all.retain(|line| is_early(line) || !has_early && line.kind == LineKind::Output);
     // The lines of a group's nodes follow those of the test's own nodes.
     if !all.is_sorted_by_key(|line| line.at) {
         sort::by_key(&mut all, |line| line.at);
@@ -91,7 +91,6 @@ pub(super) fn output<'a>(all: impl Iterator<Item = &'a Line>, failed_at: Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::facts::line::LineKind;
 
     fn shown(lines: &[(&str, String)], failed_at: u64) -> Vec<String> {
         let line = |(at, (node, text)): (u64, &(&str, String))| Line {

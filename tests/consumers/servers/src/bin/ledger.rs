@@ -8,6 +8,7 @@ use dashmap::DashMap;
 use servers::{arguments, bug, work};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::oneshot;
 use tracing::{error, info, warn};
 
 static BLOBS: LazyLock<DashMap<String, usize>> = LazyLock::new(DashMap::new);
@@ -68,6 +69,7 @@ async fn talk(client: TcpStream) -> io::Result<()> {
             ("put", key) => BLOBS.insert(key.to_owned(), 0).map_or("ok", |_| "replaced"),
             ("get", key) if !BLOBS.contains_key(key) => "missing",
             ("touch", key) => touch(key),
+            ("forward", _) => forward().await,
             ("metrics", _) => tokio::spawn(async { panic!("no metrics") }).await.map_or("ok", |()| "ok"), // <- no_metrics
             _ => "ok",
         };
@@ -81,4 +83,12 @@ fn touch(key: &str) -> &'static str {
         BLOBS.insert(key.to_owned(), *count + 1); // <- held_shard
     }
     "ok"
+}
+
+/// Waits for a reply on a link that all requests share.
+async fn forward() -> &'static str {
+    static OPEN: Mutex<Vec<oneshot::Sender<&str>>> = Mutex::new(Vec::new());
+    let (sender, reply) = oneshot::channel();
+    OPEN.lock().unwrap().push(sender);
+    reply.await.unwrap_or("lost") // <- forwarded
 }

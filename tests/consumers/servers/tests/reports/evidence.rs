@@ -3,7 +3,7 @@
 use peer::prelude::*;
 
 use crate::clients::{IMPATIENT, Server};
-use crate::report::{Report, case};
+use crate::report::{PACKAGE, Report, case};
 
 async fn cleans_up_before_it_fails(server: Server, bug: &str, operation: &str) -> peer::Result {
     let result = server.request(server.start(bug).await?, operation, IMPATIENT).await.map_err(|it| it.to_string());
@@ -20,10 +20,13 @@ case!(
     }
 );
 
-case!(a_lost_chain_says_so, cleans_up_before_it_fails(Server::Store, "lost_reply", "sync"), |report: Report| {
-    report.follows("the chain is lost here", "lost_reply");
-    report.follows("s, until ", "lost_reply");
-});
+case!(
+    so_does_one_that_still_hangs,
+    cleans_up_before_it_fails(Server::Store, "lost_reply", "sync"),
+    |report: Report| {
+        report.follows("s, until ", "lost_reply");
+    }
+);
 
 async fn polls_until_an_attempt_hangs() -> peer::Result {
     let mut attempts = 0;
@@ -100,7 +103,7 @@ mod an_await_that_nothing_can_wake_has_its_line {
 
     #[test]
     fn holds() {
-        let report = Report::of(module_path!());
+        let report = Report::with(module_path!(), &[PACKAGE]);
         assert!(report.first_block().starts_with("the test was still waiting at "));
         assert!(Report::has_line(report.first_block(), "never_woken"));
         report.says(" | std::future::pending::<()>().await;");

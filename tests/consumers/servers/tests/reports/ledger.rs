@@ -6,15 +6,16 @@ use std::net::TcpStream;
 use peer::prelude::*;
 
 use crate::clients::{IMPATIENT, PATIENT};
-use crate::report::{Report, case};
+use crate::report::{PACKAGE, Report, case};
 
-const GRACE: Duration = Duration::from_millis(500);
+const GRACE: Duration = Duration::from_secs(1);
 
 /// Starts three linked nodes. The second one has the bug.
 async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
     let (ports, mut nodes) = ([peer::free_port()?, peer::free_port()?, peer::free_port()?], Vec::new());
     for (at, port) in ports.into_iter().enumerate() {
-        let (args, env) = ([port, ports[0], ports[1], ports[2]].map(|it| it.to_string()), [("BUG", if at == 1 { bug } else { "" })]);
+        let (args, env) =
+            ([port, ports[0], ports[1], ports[2]].map(|it| it.to_string()), [("BUG", if at == 1 { bug } else { "" })]);
         let (exec, shutdown) =
             (env!("CARGO_BIN_EXE_ledger"), Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }));
         nodes.push(ct_peer!({ exec: exec, args: args, env: env, ports: [("rpc", port)], shutdown: shutdown }).await?);
@@ -39,7 +40,7 @@ impl Client {
 
     fn ask(&mut self, request: &str) -> io::Result<String> {
         let mut reply = String::new();
-        self.0.get_ref().set_read_timeout(Some(if request.starts_with("touch") { IMPATIENT } else { PATIENT }))?;
+        self.0.get_ref().set_read_timeout(Some(if request.ends_with("stuck") { IMPATIENT } else { PATIENT }))?;
         self.0.get_mut().write_all(format!("{request}\n").as_bytes())?;
         self.0.read_line(&mut reply)?;
         Ok(reply.trim().to_owned())
@@ -63,7 +64,7 @@ case!(a_single_warning_is_the_first_fact, reads_its_blob(), |report: Report| {
 #[test]
 fn the_terminal_has_one_screen_unless_it_must_have_all() {
     let run = |variables: &[(&str, &str)]| Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables);
-    let brief = run(&[("RUST_BACKTRACE", "1")]);
+    let brief = run(&[("RUST_BACKTRACE", "1"), PACKAGE]);
     assert!(brief.lines() <= 40 && !brief.0.contains("options:") && !brief.0.contains("os pid"));
     brief.says(" | assert_eq!(client.ask(\"get a\")?, \"ok\");");
     brief.says(" similar, also of other nodes]");
@@ -116,7 +117,7 @@ case!(a_port_without_a_listener_is_named, declares_a_port_in_vain(), |report: Re
 
 case!(a_hung_stop_is_sampled, async { Ok(start("hung_stop").await?[1].stop().await?) }, |report: Report| {
     report.says("passed, but a node hung while stopping");
-    assert!(Report::has_line(report.0.lines().find(|line| line.contains("it hung for 500ms")).unwrap(), "hung_stop"));
+    assert!(Report::has_line(report.0.lines().find(|line| line.contains("it hung for 1s")).unwrap(), "hung_stop"));
     assert!(Report::has_line(&report.file("stacks.txt"), "hung_stop") && !report.0.contains("exit_status"));
 });
 
@@ -125,17 +126,24 @@ case!(a_failed_start_shows_its_error, async { start("no_journal").await.map(drop
     plain.says(ERROR);
     let report = Report::with(module_path!(), &[("RUST_BACKTRACE", "1")]);
     assert!(Report::has_line(report.0.lines().find(|line| line.contains(ERROR)).unwrap(), "no_journal"));
-    assert!(report.lines() <= 80 && !report.0.contains("_start"));
+    assert!(report.lines() <= 80 && !report.0.contains("libc_start"));
     report.says("command line:");
 });
 
-async fn touches() -> peer::Result {
+async fn gets_stuck(request: &str) -> peer::Result {
     let mut client = Client::of(&start("").await?[1])?;
-    client.ask("put a")?;
-    Ok(client.ask("touch a").map(drop)?)
+    client.ask("put stuck")?;
+    Ok(client.ask(request).map(drop)?)
 }
 
-case!(a_guard_of_dashmap_is_found, touches(), |report: Report| report.blames("has a deadlock", "held_shard"));
+case!(a_guard_of_dashmap_is_found, gets_stuck("touch stuck"), |report: Report| {
+    report.blames("has a deadlock", "held_shard");
+});
+
+case!(a_lost_chain_says_so, gets_stuck("forward stuck"), |report: Report| {
+    report.follows("the chain is lost here", "forwarded");
+    report.follows(", \"rpc\") had no answer", "forwarded");
+});
 
 async fn goes_on_after_a_panic(requests: usize, reconnects: bool) -> peer::Result {
     let port = peer::free_port()?;

@@ -3,6 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+/// Lets a run find its source code.
+pub const PACKAGE: (&str, &str) = ("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"));
+
 pub struct Report(pub String);
 
 impl Report {
