@@ -74,7 +74,6 @@ impl Cluster {
     }
 }
 
-/// Returns the last number that the client printed.
 #[peer_test]
 #[ignore = "run by the test below"]
 async fn driven_crashed_backend() -> peer::Result {
@@ -87,13 +86,14 @@ async fn driven_crashed_backend() -> peer::Result {
 }
 
 #[peer_test]
-fn the_crash_of_a_backend_is_the_first_fact() {
+fn the_crash_of_a_backend_is_a_fact() {
     installed("postgres", PACKAGE);
     let text = run(&mut driven!("driven_crashed_backend")).failed().text();
-    let fact = text.split_once("facts about the nodes:\n").and_then(|(_, facts)| facts.lines().next()).expect(&text);
-    says(fact, &["` logged at ", "was terminated by signal 11"]);
+    let is_fact = |line: &str| line.starts_with("  `") && line.contains("` logged at ");
+    assert!(text.lines().any(|line| is_fact(line) && line.contains("was terminated by signal 11")), "{text}");
 }
 
+/// Returns the last number that the client printed.
 async fn last_number(client: &Peer) -> Option<u64> {
     last_words(client).await.lines().rev().find_map(|line| line.parse().ok())
 }

@@ -10,13 +10,13 @@ use peer_node::node::awaits::{Clones, poll_again};
 use tokio::sync::Notify;
 
 /// What is known about the `await` at which a future is suspended.
-pub(crate) struct Suspended(Clones, OwnFuture);
+pub(crate) struct Suspended(Clones, Option<OwnFuture>);
 
 impl Suspended {
     /// Returns the source location. This reads debug information, which may take seconds.
     pub(crate) fn trace(self) -> Option<Trace> {
         // A future that nothing can wake, such as `pending()`, does not clone its waker.
-        self.0.trace().or_else(|| self.1.trace())
+        self.0.trace().or_else(|| self.1?.trace())
     }
 }
 
@@ -33,7 +33,7 @@ pub(crate) async fn observed<T>(
         }
         let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
         let (polled, clones) = poll_fn(again).await;
-        say(Suspended(clones, OwnFuture::at(&future)));
+        say(Suspended(clones, polled.is_pending().then(|| OwnFuture::at(&future))));
         if let Poll::Ready(result) = polled {
             return result;
         }

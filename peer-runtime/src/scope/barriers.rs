@@ -161,7 +161,13 @@ impl Barriers {
         let waits = table.waits(|_| true);
         drop(table);
         let nodes: Vec<Snapshot> = self.nodes().iter().map(Snapshot::of).collect();
-        let missing = nodes.iter().filter(|node| !meeting.has_node(node.name())).map(Snapshot::id).collect();
+        let mut missing: Vec<_> =
+            nodes.iter().filter(|node| !meeting.has_node(node.name())).map(Snapshot::id).collect();
+        // If not all of them were needed, it is unknown which ones were meant to arrive.
+        if matches!(meeting.members, Members::Count(parties) if meeting.waiting.len() + missing.len() > parties as usize)
+        {
+            missing.clear();
+        }
         *self.missed.lock() = Some(MissedBarrier { name: name.to_owned(), missing });
         let whose = meeting.waiting.iter().find(|one| one.id == id && one.who == *who);
         let whose = whose.map_or("a participant", |one| one.label.as_str());

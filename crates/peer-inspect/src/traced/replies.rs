@@ -1,6 +1,6 @@
 //! Estimates how many requests the nodes have answered, and when. `peer` does not see the content of a connection.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Instant;
 
 use super::sockets::{Endpoint, Sockets};
@@ -25,10 +25,12 @@ pub fn replies(pids: &[u32]) -> Vec<(Instant, usize)> {
     let namespaces: HashMap<_, _> = pids.iter().map(|pid| (Proc::of(*pid).network_namespace().ok(), *pid)).collect();
     let now = Instant::now();
     let closed = namespaces.into_values().flat_map(|pid| Proc::of(pid).closed_connections());
+    let mut open = unanswered::replies();
+    open.retain(|(endpoint, ..)| is_served(endpoint.remote));
+    let counted: HashSet<Endpoint> = open.iter().flat_map(|(endpoint, ..)| [*endpoint, endpoint.other()]).collect();
     let closed = closed.filter_map(|([local, remote], age)| {
-        let Endpoint { local, remote } = Endpoint::new(local, remote);
-        Some((now.checked_sub(age).filter(|_| is_served(local) || is_served(remote))?, 1))
+        let endpoint = Some(Endpoint::new(local, remote)).filter(|endpoint| !counted.contains(endpoint))?;
+        Some((now.checked_sub(age).filter(|_| is_served(endpoint.local) || is_served(endpoint.remote))?, 1))
     });
-    let open = unanswered::replies().into_iter().filter(|(endpoint, ..)| is_served(endpoint.remote));
-    closed.chain(open.map(|(_, since, count)| (since, count as usize))).collect()
+    closed.chain(open.into_iter().map(|(_, since, count)| (since, count as usize))).collect()
 }

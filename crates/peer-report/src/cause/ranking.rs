@@ -39,7 +39,7 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut paths = paths(evidence);
     let finished = evidence.exits.iter().find(|exit| exit.relation == Relation::Linked && !exit.is_crash);
     let is_awaited = |path: &Finding| match path {
-        Finding::Request(_) => !symptom.is_polling,
+        Finding::Request(request) => !symptom.is_polling && request.ended.is_none(),
         path => !matches!(path, Finding::Test(_)),
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
@@ -262,7 +262,11 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
             all.push(finding);
         }
     }
-    let others = calls.iter().filter(|call| call.is_awaited && evidence.barrier.is_none()).cloned().map(Finding::Call);
+    let others = calls
+        .iter()
+        .filter(|call| call.is_awaited && evidence.barrier.as_ref().is_none_or(|it| it.missing.is_empty()))
+        .cloned()
+        .map(Finding::Call);
     all.extend(others.filter(|call| !shown.contains(&call)));
     all
 }

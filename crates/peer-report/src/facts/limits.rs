@@ -46,6 +46,6 @@ pub struct Limits {
     /// The usage of each memory limit that is set, in bytes.
     pub memory: Vec<(MemoryLimit, Usage)>,
     pub listeners: Vec<Listener>,
-    /// The local ports of the UDP sockets.
-    pub udp_ports: Vec<u16>,
+    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process has them.
+    pub open_ports: Vec<u16>,
 }

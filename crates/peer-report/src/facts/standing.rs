@@ -42,13 +42,10 @@ impl Standing {
         self.ports.iter().cloned().chain(listeners.map(|listener| Port { number: listener.port, name: None }))
     }
 
-    /// The declared ports on which the running node has no socket.
+    /// The declared ports of a running node on which nothing listens.
     pub fn closed_ports(&self) -> impl Iterator<Item = &Port> {
-        // The sockets of another user's process are unknown, and so are its descriptors.
+        // A process without descriptors has just exited, or belongs to another user.
         let limits = self.limits.as_ref().filter(|limits| self.absence.is_none() && limits.descriptors.is_some());
-        let is_open = |limits: &Limits, port: &Port| {
-            limits.listeners.iter().any(|it| it.port == port.number) || limits.udp_ports.contains(&port.number)
-        };
-        self.ports.iter().filter(move |port| limits.is_some_and(|limits| !is_open(limits, port)))
+        self.ports.iter().filter(move |port| limits.is_some_and(|limits| !limits.open_ports.contains(&port.number)))
     }
 }

@@ -7,6 +7,10 @@ use peer_base::diag::stack_frame::StackFrame;
 /// The maximum number of frames that are kept of one backtrace.
 const FRAMES: usize = 4;
 
+/// A short backtrace leaves out fewer frames than this in a row.
+const SKIPPED: u32 = 100;
+const DEEPEST_INDENTATION: usize = 40;
+
 /// Reads the lines of one process or message. Other lines may stand between the frames of a backtrace.
 #[derive(Default)]
 pub struct Cutter {
@@ -25,8 +29,10 @@ impl Cutter {
         let (text, function) = (line.trim(), self.function.take());
         let frame = text.split_once(": ").and_then(|(number, name)| Some((number.parse::<u32>().ok()?, name)));
         if text.ends_with(':') && text.to_ascii_lowercase().contains("backtrace") {
-            *self = Self { next: Some(0), indent: line.len() - line.trim_start().len(), ..Self::default() };
-        } else if let Some((number, name)) = frame.filter(|(number, _)| self.next.is_some_and(|next| *number >= next)) {
+            *self = Self { next: Some(0), indent: indentation(line), ..Self::default() };
+        } else if let Some((number, name)) = frame
+            .filter(|(number, _)| self.next.is_some_and(|next| (next..next.saturating_add(SKIPPED)).contains(number)))
+        {
             (self.next, self.function) = (Some(number.saturating_add(1)), Some(name.to_owned()));
             return None;
         } else if let Some((function, file)) = function.zip(text.strip_prefix("at ")) {
@@ -39,6 +45,10 @@ impl Cutter {
         }
         Some(line.to_owned())
     }
+}
+
+pub(crate) fn indentation(line: &str) -> usize {
+    (line.len() - line.trim_start().len()).min(DEEPEST_INDENTATION)
 }
 
 pub fn cut(text: &str) -> String {

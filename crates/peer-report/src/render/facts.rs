@@ -150,7 +150,7 @@ mod tests {
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
         let listeners = vec![Listener { port: 7000, unaccepted }];
-        Limits { descriptors: Some(Usage { used, limit: 96 }), listeners, ..Limits::default() }
+        Limits { descriptors: Some(Usage { used, limit: 96 }), listeners, open_ports: vec![7000], ..Limits::default() }
     }
 
     fn memory(kind: MemoryLimit, used: u64) -> Limits {

@@ -91,7 +91,7 @@ pub(crate) fn aside(aside: &Counted) -> String {
 pub(crate) fn bystander(bystander: &Counted) -> String {
     let replies = match bystander.finding {
         Finding::Panic(Panic { replies, .. }) => {
-            format!("\n  the nodes answered at least {replies} requests after that")
+            format!("\n  the nodes served about {replies} requests or connections after that")
         }
         _ => String::new(),
     };

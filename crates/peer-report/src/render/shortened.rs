@@ -40,7 +40,7 @@ pub(super) fn with_source(text: &str, location: &Location, sources: &[Excerpt]) 
     let code = excerpt.text.lines().nth((location.line as usize).checked_sub(excerpt.first_line)?)?;
     let mut lines: Vec<&str> = text.lines().collect();
     let at = lines.iter().position(|line| line.contains(&named))?;
-    let indent = lines[at].len() - lines[at].trim_start().len();
+    let indent = backtraces::indentation(lines[at]);
     let code = format!("{:indent$}  {} | {}", "", location.line, line(code.trim()));
     // The message of a failure belongs to the colon before it.
     let message = lines[at + 1..].iter().take_while(|line| lines[at].ends_with(':') && line.starts_with("  ")).count();

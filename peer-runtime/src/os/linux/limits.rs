@@ -69,8 +69,14 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
         resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
         memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
         listeners: listeners.into_values().collect(),
-        udp_ports: processes.iter().flat_map(Process::udp_ports).collect(),
+        open_ports: open_ports(Proc::Id(pids[0])),
     }
+}
+
+/// A daemon or a container's proxy may own the socket of a node, so this reads the whole network namespace.
+fn open_ports(process: Proc) -> Vec<u16> {
+    let listeners = process.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
+    listeners.chain(process.udp_table()).map(|row| row.local.port()).collect()
 }
 
 struct Process {
@@ -97,12 +103,6 @@ impl Process {
 
     fn memory(&self, field: &str, limit: &str) -> Option<Usage> {
         Some(Usage { used: self.status.bytes(field)?, limit: self.limits.number(limit)? })
-    }
-
-    fn udp_ports(&self) -> Vec<u16> {
-        let sockets: Vec<u64> = self.descriptors.iter().filter_map(|fd| self.files.socket(*fd)).collect();
-        let table = if sockets.is_empty() { Vec::new() } else { self.files.udp_table() };
-        table.into_iter().filter(|row| sockets.contains(&row.inode)).map(|row| row.local.port()).collect()
     }
 
     fn listeners(&self, namespaces: &mut Namespaces) -> Vec<(u64, Listener)> {

@@ -26,6 +26,8 @@ const AFTER_FAULTS: usize = 2;
 const RANKED: usize = 1_000;
 /// A line follows a fault if it comes within this time of the fault's end.
 const AFTERMATH: Duration = Duration::from_secs(2);
+/// Further words with which servers say that another node does not answer.
+const LOST_PEER: [&str; 4] = ["link ", "unreachable", "peer lost", "lost peer"];
 /// A message with this many lines repeats.
 const REPEATS: usize = 3;
 
@@ -98,7 +100,8 @@ impl Context<'_> {
         let nodes: Vec<&Standing> =
             lines.iter().filter(|it| seen.insert(&it.node)).map(|it| self.nodes[&*it.node]).collect();
         // Nodes lose their connections to a node that is down, for as long as it is down.
-        let is_echo = is_lost_connection(&text) || mentions_timeout(&text) || text.contains(" lost");
+        let is_echo =
+            is_lost_connection(&text) || mentions_timeout(&text) || LOST_PEER.iter().any(|words| text.contains(words));
         let is_of_boot = |line: &Line| {
             let boots = |node: &Standing| node.boots.iter().any(|boot| line.at <= boot.end && line.at >= boot.start);
             boots(self.nodes[&*line.node]) || is_echo && self.nodes.values().any(|node| boots(node))
@@ -130,6 +133,6 @@ impl Context<'_> {
     /// The latest fault that a line at this time follows.
     fn fault_before(&self, at: Duration, is_echo: bool) -> Option<&Fault> {
         let earlier = &self.faults[..self.faults.partition_point(|fault| fault.at <= at)];
-        earlier.iter().rfind(|fault| is_echo || at <= fault.end + AFTERMATH)
+        earlier.iter().rfind(|fault| at <= if is_echo { fault.back_at } else { fault.end } + AFTERMATH)
     }
 }

@@ -103,7 +103,7 @@ fn the_death_of_the_host_fails_the_later_tests() {
 fn a_guard_in_the_init_hook_excuses_no_crash() {
     for (runner, target, group) in ONCE {
         let ran = Run::start(runner, target, &[&format!("guarded_{}", &group[..1])], 1, "").finish();
-        assert!(!ran.has_passed && ran.text.contains("crashed and no test noticed"), "{}", ran.text);
+        assert!(!ran.has_passed && ran.text.contains("crashed, which no test expected"), "{}", ran.text);
     }
 }
 
@@ -131,7 +131,7 @@ fn a_crash_that_no_test_notices_fails_the_run_despite_retries() {
         let filters = [&format!("{group}::a"), &format!("{group}::b"), "--retries=1"];
         let ran = Run::start(runner, target, &filters[..if runner == Runner::Nextest { 3 } else { 2 }], 1, "unnoticed")
             .finish();
-        assert!(!ran.has_passed && ran.text.contains("crashed and no test noticed"), "{}", ran.text);
+        assert!(!ran.has_passed && ran.text.contains("crashed, which no test expected"), "{}", ran.text);
     }
 }
 

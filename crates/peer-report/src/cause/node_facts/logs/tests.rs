@@ -15,7 +15,13 @@ fn ranked(lines: &[(u64, &str, &str)], killed_at: Option<u64>) -> LogFacts {
         kind: LineKind::Output,
     };
     let output: Vec<_> = ["a", "b", "c"].map(|node| (0, node, "INFO up")).iter().chain(lines).map(line).collect();
-    let fault = killed_at.map(|at| Fault { node: None, text: "kill".to_owned(), at: time(at), end: time(at) });
+    let fault = killed_at.map(|at| Fault {
+        node: None,
+        text: "kill".to_owned(),
+        at: time(at),
+        end: time(at),
+        back_at: time(7500),
+    });
     LogFacts::of(&["a", "b", "c"].map(booted), &output, fault.as_slice(), time(10_000))
 }
 
@@ -76,4 +82,9 @@ fn neither_a_panic_nor_a_later_line_is_a_fact() {
         (10_001, "a", "ERROR after the failure"),
     ];
     assert_eq!(texts(&ranked(&lines, None)), ["no leader"]);
+}
+
+#[test]
+fn a_lost_connection_long_after_a_restart_is_not_marked() {
+    assert_eq!(ranked(&[(9900, "a", "ERROR connection refused")], Some(1000)).shown[0].follows, None);
 }
