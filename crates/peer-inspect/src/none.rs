@@ -159,6 +159,6 @@ pub fn may_hang(_: &[u32]) -> bool {
 pub fn count_replies() {}
 
 /// Returns no replies.
-pub fn replies(_: &[u32]) -> Vec<(Instant, usize)> {
+pub fn replies(_: &[u32], _: &[u16]) -> Vec<(Instant, usize)> {
     Vec::new()
 }

@@ -32,8 +32,8 @@ pub struct Barriers {
     peers: Arc<Peers>,
     table: Mutex<Table>,
     participants: Mutex<Participants>,
-    /// The barrier that has timed out last.
-    missed: Mutex<Option<MissedBarrier>>,
+    /// The last time-out of each barrier that has had one.
+    missed: Mutex<Vec<MissedBarrier>>,
 }
 
 /// The participants that a barrier waits for, unless it counts arrivals with `parties`.
@@ -168,7 +168,10 @@ impl Barriers {
         {
             missing.clear();
         }
-        *self.missed.lock() = Some(MissedBarrier { name: name.to_owned(), missing });
+        let mut missed = self.missed.lock();
+        missed.retain(|earlier| earlier.name != name);
+        missed.push(MissedBarrier { name: name.to_owned(), missing });
+        drop(missed);
         let whose = meeting.waiting.iter().find(|one| one.id == id && one.who == *who);
         let whose = whose.map_or("a participant", |one| one.label.as_str());
         let origin = self.waits_for_origin().then(|| self.origin_label());
@@ -233,8 +236,8 @@ impl Barriers {
         break_all(meetings, &broken);
     }
 
-    /// Returns the barrier that has timed out last.
-    pub fn missed(&self) -> Option<MissedBarrier> {
+    /// Returns the barriers that have timed out.
+    pub fn missed(&self) -> Vec<MissedBarrier> {
         self.missed.lock().clone()
     }
 

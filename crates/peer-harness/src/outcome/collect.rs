@@ -12,6 +12,7 @@ use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
 use peer_report::foreign::client_errors::{self, mentions};
 use peer_report::problem::Problem;
+use peer_report::rank_failure::RankCause;
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
 use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{Scope, UnlinkedExit};
@@ -57,7 +58,8 @@ impl Failure<'_> {
     fn symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         let error = self.problem.own_error();
         let is_subject = |name: &str| self.problem.node().is_some_and(|node| node.split('@').next() == Some(name));
-        let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.is_panic());
+        let is_of_rank =
+            matches!(self.problem.innermost(), Problem::Rank(it) if it.is_panic() || it.cause == RankCause::Down);
         let unlinked = self.scope.unlinked_exits();
         let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
@@ -72,7 +74,7 @@ impl Failure<'_> {
             is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
-                || is_rank_panic && !self.problem.is_timeout(),
+                || is_of_rank && !self.problem.is_timeout(),
             is_invalid_history: false,
             nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }

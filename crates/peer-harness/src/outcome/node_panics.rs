@@ -91,7 +91,9 @@ impl NodePanics {
             }
         }
         if !all.of_test(scope, false).is_empty() {
-            all.replies = peer_inspect::replies(&peers.clone().filter_map(Snapshot::local_pid).collect::<Vec<_>>());
+            let pids: Vec<_> = peers.clone().filter_map(Snapshot::local_pid).collect();
+            all.replies =
+                peer_inspect::replies(&pids, &peers.clone().filter_map(Snapshot::probed_port).collect::<Vec<_>>());
             let calls =
                 peers.flat_map(|peer| peer.activities(scope.since())).filter(|it| it.kind == ActivityKind::Call);
             all.replies.extend(calls.map(|call| (scope.since() + call.at, 1)));

@@ -68,7 +68,7 @@ struct Moment {
 
 impl Moment {
     fn of(scope: &Scope, problem: &Problem) -> Self {
-        let with_awaits = problem.is_timeout() || missed_barrier(scope, problem).is_some();
+        let with_awaits = problem.is_timeout() || scope.and_outer().any(|it| !it.barriers().missed().is_empty());
         let is_interrupted = matches!(problem, Problem::Interrupted);
         let may_be_late = problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
         Self { failed_at: problem.at(), with_awaits, is_interrupted, may_be_late }
@@ -221,8 +221,10 @@ impl Peers {
 
 /// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
 pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
-    let (mut missed, text) = (scope.and_outer().filter_map(|scope| scope.barriers().missed()), problem.message());
-    missed.find(|barrier| text.contains(&format!("barrier `{}`", barrier.name)) && mentions_timeout(text))
+    let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
+    let named = |barrier: MissedBarrier| Some((text.find(&format!("barrier `{}` failed", barrier.name))?, barrier));
+    let missed = scope.and_outer().flat_map(|scope| scope.barriers().missed());
+    missed.filter_map(named).min_by_key(|(at, _)| *at).map(|(_, barrier)| barrier)
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started

@@ -100,7 +100,11 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
     let Evidence { symptom, panics, .. } = evidence;
     let is_named = proof.node().is_some_and(|node| symptom.nodes.contains(node));
     match proof {
-        Finding::Chain(stall) => is_named || is_awaited(evidence, stall) || symptom.has_waited && !has_request,
+        Finding::Chain(stall) => {
+            // A thread of its own is the right place for long work, but a runtime that stalls delays all its tasks.
+            let may_be_work = stall.parties.first().is_some_and(|it| it.is_thread && it.state == Activity::Spins);
+            is_named || is_awaited(evidence, stall) || !has_request && (symptom.has_waited || !may_be_work)
+        }
         Finding::Panic(Panic { node, status: None, .. }) => {
             let is_outlived = panics.iter().filter(|it| it.node == *node).all(|it| it.replies >= MANY_REPLIES);
             !is_outlived || is_named || symptom.has_waited || symptom.is_lost_connection || symptom.is_explained

@@ -28,8 +28,8 @@ impl<'a> Tokens<'a> {
     fn skip_separators(&mut self) {
         while let Some(&byte) = self.rest.as_bytes().first().filter(|byte| is_separator(**byte)) {
             match byte {
-                b'[' | b'(' | b'<' => self.brackets += 1,
-                b']' | b')' | b'>' => self.brackets = self.brackets.saturating_sub(1),
+                b'[' | b'(' => self.brackets += 1,
+                b']' | b')' => self.brackets = self.brackets.saturating_sub(1),
                 _ => {}
             }
             self.rest = &self.rest[1..];
@@ -63,7 +63,9 @@ impl<'a> Iterator for Tokens<'a> {
         self.rest = value.unwrap_or(self.rest);
         // The fields of a nested object follow as tokens of their own.
         let text = value.map_or(word, |_| self.take(|_, byte| is_separator(byte)));
-        Some(Token { name: value.map(|_| word), text, is_in_brackets: self.brackets > 0, before, after: self.rest })
+        // Angle brackets are often unbalanced, so they count only around a single word.
+        let is_in_brackets = self.brackets > 0 || before.ends_with('<') && self.rest.starts_with('>');
+        Some(Token { name: value.map(|_| word), text, is_in_brackets, before, after: self.rest })
     }
 }
 

@@ -29,16 +29,21 @@ impl Snapshot {
         }
     }
 
+    /// Returns the port to which the peer's readiness condition connects.
+    pub fn probed_port(&self) -> Option<u16> {
+        match &self.peer.identity.options.ready.as_ref()?.0 {
+            ReadyCondition::Tcp(address) => Some(address.port()),
+            ReadyCondition::Http(url, _) => url.request.as_ref().ok().map(|request| request.port),
+            _ => None,
+        }
+    }
+
     /// The named ports, and that of the readiness condition.
     fn ports(&self) -> Vec<Port> {
         let options = &self.peer.identity.options;
         let mut all: Vec<_> =
             options.ports.0.iter().map(|(name, number)| Port { number: *number, name: Some(name.clone()) }).collect();
-        let probed = options.ready.as_ref().and_then(|ready| match &ready.0 {
-            ReadyCondition::Tcp(address) => Some(address.port()),
-            ReadyCondition::Http(url, _) => url.request.as_ref().ok().map(|request| request.port),
-            _ => None,
-        });
+        let probed = self.probed_port();
         all.extend(
             probed.filter(|number| all.iter().all(|it| it.number != *number)).map(|number| Port { number, name: None }),
         );

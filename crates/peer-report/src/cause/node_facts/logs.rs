@@ -83,7 +83,8 @@ impl LogFacts {
         let context = Context { loggers: nodes.iter().filter(has_logged).count(), nodes: by_name, faults, until };
         let sorted = log_groups::sort(output.iter().map(|line| &*line.text));
         let messages = Message::all(output, &sorted, until, |line| context.nodes.contains_key(&*line.node));
-        let mut ranked: Vec<_> = messages.iter().rev().take(RANKED).filter_map(|it| context.rank(it)).collect();
+        let mut ranked: Vec<_> =
+            messages.iter().skip(messages.len().saturating_sub(RANKED)).filter_map(|it| context.rank(it)).collect();
         ranked.sort_by(|a, b| b.0.cmp(&a.0));
         let (all, provoked) = (ranked.len(), ranked.split_off(ranked.partition_point(|it| it.0.is_unprovoked)));
         ranked.truncate(SHOWN - provoked.len().min(AFTER_FAULTS));

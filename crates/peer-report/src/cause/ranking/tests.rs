@@ -228,6 +228,8 @@ fn a_stuck_request_precedes_an_unlinked_crash() {
 fn a_spin_on_an_uninvolved_node_follows_the_failure() {
     let hang = Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..Hang::default() };
     let mut evidence = Evidence { hang, ..Evidence::default() };
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)), "a task delays others");
+    evidence.hang.stalls[0].parties[0].is_thread = true;
     let Diagnosis { cause, bystanders, asides } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.symptom.nodes.push(NodeId::named("b"));
@@ -267,7 +269,7 @@ fn a_barrier_leads_to_the_missing_node() {
 fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
     let missing =
         |(node, at)| Missing { node: NodeId::named(node), counts: [0, 1], example: party("a", at, Activity::Moves) };
-    let lacks = |all: &[(&str, u32)]| {
+    let lacks = |all: &[(&'static str, u32)]| {
         let hang = Hang { missing: all.iter().copied().map(missing).collect(), ..Hang::default() };
         rank(&time_out(hang)).cause.and_then(|cause| cause.missing).map(|it| it.node.name.to_string())
     };

@@ -60,6 +60,7 @@ const ERRORS: &[(&str, &str)] = &[
     ("13:20:20.123 [main] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
     ("13:20:20.123 [Netty Server IO thread #1] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
     ("[2026-12-26][13:20:20][kv][ERROR] no quorum", "no quorum"),
+    ("2026.12.26 13:20:20.1 [ 7 ] <Error> no quorum", "no quorum"),
     ("SEVERE: no quorum", "no quorum"),
     ("Error: Could not find or load main class Nope", "Could not find or load main class Nope"),
     ("Caused by: java.lang.ClassNotFoundException: Nope", "Caused by: java.lang.ClassNotFoundException: Nope"),
@@ -79,6 +80,7 @@ const ERRORS: &[(&str, &str)] = &[
 const OTHERS: &[&str] = &[
     "",
     "0 errors",
+    "<!-- a < b and [error] is a tag",
     "no ERROR so far",
     "No ERROR so far",
     "error rate is 0.0",
