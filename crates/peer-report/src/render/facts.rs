@@ -237,6 +237,6 @@ mod tests {
     #[test]
     fn a_long_message_is_shortened() {
         let lines = lines(&of_output(&[(1, "n0", &format!("ERROR {}", "é".repeat(9000)))]));
-        assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {} ..", "é".repeat(100))]);
+        assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {0} .. {0}", "é".repeat(50))]);
     }
 }

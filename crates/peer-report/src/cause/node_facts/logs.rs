@@ -120,11 +120,13 @@ impl Context<'_> {
             return None;
         }
         // Healthy servers also repeat warnings, but they do so from their start, and on all nodes.
-        let is_new =
-            first_later == Some(message.first()) && (lines.len() < REPEATS || message.first() > self.until / 4);
+        let is_of_restart = first_later.is_none() && follows.is_some();
+        let is_new = is_of_restart
+            || first_later == Some(message.first()) && (lines.len() < REPEATS || message.first() > self.until / 4);
         let is_recent = first_later.is_some() && message.last() + AFTERMATH / 2 >= self.until;
         let signs = [(is_new, 3), (message.level == Level::Error, 2), (is_alone, 2), (!is_echo, 1), (is_recent, 1)];
-        let points = signs.iter().filter(|(holds, _)| *holds).map(|(_, points)| points).sum();
+        let is_expected = is_echo && follows.is_some();
+        let points = signs.iter().filter(|(holds, _)| *holds && !is_expected).map(|(_, points)| points).sum();
         let rank = Rank { is_unprovoked: follows.is_none(), points, first: Reverse(message.first()) };
         let (nodes, follows) = (nodes.iter().map(|node| node.id.clone()).collect(), follows.cloned());
         let (level, count, first) = (message.level, lines.len(), message.first());

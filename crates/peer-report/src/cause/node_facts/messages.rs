@@ -10,7 +10,7 @@ use crate::foreign::log_groups::Sorted;
 use crate::foreign::log_lines::{Level, Logged};
 use crate::foreign::printed_panic::printed_location;
 
-/// The maximum length of a message, in bytes.
+/// A message with more bytes keeps only its beginning and its end.
 const LONGEST: usize = 200;
 
 /// Lines that report the same error or warning, apart from times, ports and ids.
@@ -59,7 +59,11 @@ impl<'a> Message<'a> {
     /// The message of the first line.
     pub fn text(&self) -> String {
         let message = Logged::of(&self.lines[0].text).message;
-        let start = truncate::start(&message, LONGEST);
-        if start.len() < message.len() { format!("{start} ..") } else { message }
+        if message.len() <= LONGEST {
+            return message;
+        }
+        // The reason often comes last, behind a list of fields.
+        let end = truncate::start(&message, message.len() - LONGEST / 2).len();
+        format!("{} .. {}", truncate::start(&message, LONGEST / 2), &message[end..])
     }
 }

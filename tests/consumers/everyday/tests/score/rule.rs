@@ -20,14 +20,17 @@ pub struct Labels {
     pub messages: &'static [&'static str],
 }
 
-/// The lines after the last heading of this test, up to and including the line `rerun:`.
+/// The report after the last heading of this test, up to and including the line `rerun:`.
 pub fn section<'a>(output: &'a str, name: &str) -> Option<Vec<&'a str>> {
     // The first heading is that of peer's harness, and the second that of libtest.
     let headings = [format!("---- {name} ----"), format!("---- {name} stdout ----")];
     let lines: Vec<_> = output.lines().collect();
     let lines = &lines[lines.iter().rposition(|line| headings.iter().any(|heading| heading == line))? + 1..];
     let end = lines.iter().position(|line| line.trim_start().starts_with("rerun:"))?;
-    Some(lines[..=end].to_vec())
+    // The standard library prints the test's own panic before the report, and ends it with a note about backtraces.
+    let is_note = |line: &&str| line.starts_with("note: ") && line.contains("RUST_BACKTRACE");
+    let start = lines[..end].iter().rposition(is_note).map_or(0, |note| note + 1);
+    Some(lines[start..=end].to_vec())
 }
 
 /// Rates the first block of a section: its lines up to the first empty one. An accusation without a label is wrong.
@@ -85,4 +88,6 @@ fn the_last_section_counts() {
     let output = "---- a ----\nold\nrerun: x\n---- a stdout ----\nnew\n\n  rerun: y\nfailures:\n";
     assert_eq!(section(output, "a").unwrap(), ["new", "", "  rerun: y"]);
     assert_eq!(section(output, "b"), None);
+    let panicked = "---- a stdout ----\n\nthread 'a' panicked\nnote: run with `RUST_BACKTRACE=1`\nnew\nrerun: y\n";
+    assert_eq!(section(panicked, "a").unwrap(), ["new", "rerun: y"]);
 }

@@ -88,3 +88,9 @@ fn neither_a_panic_nor_a_later_line_is_a_fact() {
 fn a_lost_connection_long_after_a_restart_is_not_marked() {
     assert_eq!(ranked(&[(9900, "a", "ERROR connection refused")], Some(1000)).shown[0].follows, None);
 }
+
+#[test]
+fn after_a_fault_a_lost_connection_is_the_least_notable() {
+    let lines = [vec![(1001, "a", "ERROR connection refused")], everywhere([1500], "WARN torn record")].concat();
+    assert_eq!(texts(&ranked(&lines, Some(1000))), ["torn record", "connection refused"]);
+}
