@@ -13,7 +13,19 @@ use labels::CASES;
 use rule::Score;
 
 /// The cases whose report must be right.
-const EXPLAINED: &[&str] = &[];
+const EXPLAINED: &[&str] = &[
+    "bugs::a_follower_catches_up",
+    "bugs::many_short_connections_are_served",
+    "bugs::an_increment_counts_once",
+    "bugs::a_rolling_restart_keeps_the_values",
+    "settings::the_old_primary_rejoins",
+    "settings::a_subscriber_gets_every_frame",
+    "settings::a_message_reaches_every_server",
+    "hangs::a_write_succeeds_during_a_scan",
+    "hangs::a_backup_has_all_data",
+    "hangs::two_members_accept_writes",
+    "hangs::a_purge_removes_its_keys",
+];
 
 struct Row {
     name: &'static str,
