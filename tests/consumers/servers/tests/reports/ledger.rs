@@ -58,7 +58,8 @@ case!(a_single_warning_is_the_first_fact, reads_its_blob(), |report: Report| {
     let facts: Vec<_> = report.first_block().lines().collect();
     assert_eq!(facts[0], "the cause is unknown; facts about the nodes:");
     assert!(facts[1].contains("-2-") && facts[1].contains("failed to persist blob: No such file or directory"));
-    assert!(facts[2].contains("and 2 more nodes warned") && facts[2].contains("the heartbeat is slow"));
+    // The warning of the boot is a fact, too, if the origin has read it only after the boot.
+    assert!(facts[2..].iter().any(|it| it.contains("and 2 more nodes warned") && it.contains("the heartbeat is slow")));
 });
 
 #[test]
