@@ -20,3 +20,5 @@ pub use linux::*;
 mod portable;
 #[cfg(not(linux_backend))]
 pub use portable::*;
+
+pub(crate) mod thread;

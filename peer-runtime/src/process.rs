@@ -4,4 +4,3 @@
 pub mod client;
 pub mod host;
 pub mod launch;
-pub mod run;

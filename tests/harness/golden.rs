@@ -40,7 +40,6 @@ pub(crate) fn plain(text: &str) -> String {
             ("`, ", "s ago"),
             ("time=\"", "\""),
             ("` logged at ", "s"),
-            ("`kill` at ", "s"),
         ] {
             line = without_number(&line, before, after);
         }

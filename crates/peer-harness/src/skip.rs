@@ -38,7 +38,9 @@ use super::everywhere;
 /// ```
 pub fn skip(why: impl Into<String>) -> ! {
     let why = truncate::text(&why.into()).into_owned();
-    scope::scope().panics().skip(&why);
+    if let Some(scope) = scope::scope() {
+        scope.panics().skip(&why);
+    }
     resume_unwind(Box::new(Skip(why)))
 }
 
@@ -83,5 +85,7 @@ pub fn comment(text: impl Into<String>) {
     if everywhere::comment(&text) {
         return;
     }
-    scope::scope().comment(text);
+    if let Some(scope) = scope::scope() {
+        scope.comment(text);
+    }
 }

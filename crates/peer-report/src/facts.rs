@@ -9,5 +9,4 @@ pub mod limits;
 pub mod line;
 pub mod place;
 pub mod replay;
-pub mod standing;
 pub mod timeline;

@@ -39,7 +39,6 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     // An ending scope has done this for all its peers, before it stopped the first one.
     if *why != Reason::ScopeEnded {
         condition::come_to_rest(&[peer]).await;
-        peer.history.add_stop();
     }
     peer.record_end_request();
     let by_signal = |signal: Signal| {
@@ -62,8 +61,7 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
 /// Reports that a stop had to be escalated to SIGKILL.
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
-    let place = peer.crash_site.explain_hang().map(|hang| hang.text);
-    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why, place });
+    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why });
 }
 
 #[cfg(test)]

@@ -33,9 +33,7 @@ impl Findings {
             findings.hang.requests.push(Request {
                 node,
                 port: unanswered.port,
-                port_name: None,
                 waited: unanswered.waited,
-                ended: unanswered.ended,
                 chain,
                 age: None,
             });
