@@ -104,7 +104,7 @@ pub use inert::*;
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_harness::{Member, Rank, TestStatus, comment, skip};
+pub use peer_harness::{Member, Rank, ScenarioResult, TestStatus, comment, scenario, skip};
 #[cfg(all(unix, feature = "erlang"))]
 pub use peer_runtime::erlang;
 #[cfg(unix)]
@@ -114,8 +114,8 @@ pub use peer_runtime::{
     Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
     Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
     Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
-    UNLIMITED, WaitBoot, Warning, allow, barrier, block_on, current_scope as scope, eventually, free_port, mailbox,
-    priv_dir, random_name, start, start_link,
+    UNLIMITED, WaitBoot, Warning, allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port,
+    mailbox, priv_dir, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Disk, Endpoint, FileLoss, PowerLoss};

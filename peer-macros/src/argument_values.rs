@@ -165,7 +165,7 @@ fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) 
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 13] = [
+const WARNINGS: [&str; 14] = [
     "Exit",
     "Stop",
     "Crash",
@@ -179,6 +179,7 @@ const WARNINGS: [&str; 13] = [
     "Fault",
     "Exploration",
     "Files",
+    "Outdated",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

@@ -11,12 +11,14 @@ use crate::path;
 /// Expands the hook attribute named `attribute`. `moment` names the `Moment` variant that says when the hook runs.
 pub(crate) fn expand(attribute: &str, moment: &str, arguments: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let arguments = Arguments::read(&format!("#[{attribute}]"), arguments, &[path::CRATE], &mut errors);
+    let can_share = matches!(moment, "InitPerSuite" | "InitPerGroup");
+    let known = &["shared", path::CRATE][usize::from(!can_share)..];
+    let arguments = Arguments::read(&format!("#[{attribute}]"), arguments, known, &mut errors);
     let import = path::import(&path::face(&arguments, &mut errors));
     let entry = Function::read(&format!("#[{attribute}]"), item.clone(), &mut errors).map(|function| {
         function.check(&mut errors);
         function.check_not_const(&mut errors);
-        entry(&function, moment, &import)
+        entry(&function, moment, &import, arguments.get("shared").is_some())
     });
     if !errors.is_empty() {
         return quote!(#item #errors);
@@ -51,13 +53,13 @@ pub(crate) fn by_name(module: TokenStream, import: &TokenStream, errors: &mut Er
     {
         for function in functions.iter().filter(|function| function.name() == *name && is_plain(function)) {
             function.check(errors);
-            entries.extend(entry(function, moment, import));
+            entries.extend(entry(function, moment, import, false));
         }
     }
     entries
 }
 
-fn entry(function: &Function, moment: &str, import: &TokenStream) -> TokenStream {
+fn entry(function: &Function, moment: &str, import: &TokenStream, is_shared: bool) -> TokenStream {
     let (private, in_tests) = (path::private(), path::in_tests());
     let is_init = moment.starts_with("Init");
     let moment = Ident::new(moment, Span::call_site());
@@ -73,6 +75,10 @@ fn entry(function: &Function, moment: &str, import: &TokenStream) -> TokenStream
     } else {
         (quote_spanned!(span=> #there::ended), quote!(#private::Kind::of::<()>()))
     };
+    let shared = match is_shared {
+        true => quote_spanned!(span=> ::core::option::Option::Some(#returned::codec)),
+        false => quote!(::core::option::Option::None),
+    };
     let registered = function.registered(&quote!(#private::Role::Hook(#moment)), &outcome, &quote!(HookFuture));
     let place = path::place_of(function.signature.ident.span());
     let (checks, requires, run) = (registered.checks, registered.requires, registered.run);
@@ -85,6 +91,7 @@ fn entry(function: &Function, moment: &str, import: &TokenStream) -> TokenStream
             place: #place,
             requires: #requires,
             output: #output,
+            shared: #shared,
             run: __run,
         },
     );

@@ -8,6 +8,7 @@ mod argument_values;
 mod arguments;
 mod attributes;
 mod ct_peer;
+mod doubled;
 mod errors;
 mod function;
 mod hook;

@@ -6,13 +6,14 @@
 
 use proc_macro2::{Span, TokenStream};
 use quote::{quote, quote_spanned};
+use syn::spanned::Spanned;
 use syn::{Attribute, Type};
 
 use crate::arguments::{Argument, Arguments};
 use crate::attributes::Attributes;
 use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
-use crate::{argument_values, path, prints};
+use crate::{argument_values, doubled, path, prints};
 
 const KNOWN: [&str; 22] = [
     "nodes = 4",
@@ -56,7 +57,8 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     let sorted = Attributes::sort(&function.attributes, &mut errors);
     check(&function, &sorted, &arguments, &mut errors);
     if errors.is_empty() {
-        return test(&function, &sorted, &arguments, &fields, &face);
+        let (test, warning) = (test(&function, &sorted, &arguments, &fields, &face), doubled::warning());
+        return quote!(#test #warning);
     }
     // Remove the test-only attributes, which would cause further compile errors on a plain function.
     function.attributes.retain(|attribute| !needs_a_test(attribute));
@@ -140,7 +142,15 @@ fn needs_a_test(attribute: &Attribute) -> bool {
 fn check(function: &Function, sorted: &Attributes, arguments: &Arguments, errors: &mut Errors) {
     function.check(errors);
     if let Some(other) = function.attributes.iter().find(|attribute| makes_a_test(attribute)) {
-        errors.at(other, "`#[peer_test]` already makes this function a test: remove this attribute");
+        // `#[rstest]` adds a `#[test]` to each case, unless the case has an attribute of that name.
+        let is_generated = other.path().span().source_text().is_some_and(|text| text.contains("rstest"));
+        let remedy = match is_generated {
+            true => {
+                "`#[rstest]` does not recognise `#[peer_test]`: keep this attribute, and write `#[peer::test]` below it"
+            }
+            false => "`#[peer_test]` already makes this function a test: remove this attribute",
+        };
+        errors.at(other, remedy);
     }
     function.check_not_const(errors);
     if let Some(flavor) = arguments.get("flavor").filter(|_| function.signature.asyncness.is_none()) {

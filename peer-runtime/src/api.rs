@@ -6,6 +6,7 @@ pub(crate) mod ending;
 pub mod incident;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod incidents;
+pub mod loan;
 pub mod look;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod observation;
@@ -13,6 +14,7 @@ pub mod options;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod owner;
 pub(crate) mod peer_ip;
+pub(crate) mod teardown;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod unexpected_exit;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]

@@ -11,7 +11,6 @@ use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
 
 use crate::faults::table as faults;
 use crate::process::{client, host};
-use crate::scope::Scope;
 use crate::{os, scope};
 
 /// Has one entry if the executable links `peer-harness`.
@@ -21,8 +20,9 @@ pub static PEER_HARNESS: [Harness];
 pub struct Harness {
     /// Runs before `main`. Returns whether this executable has tests.
     pub before_main: fn() -> bool,
-    /// Returns the scope of the plain test that the calling thread runs.
-    pub plain_test_scope: fn() -> Option<Scope>,
+    /// Runs before `main` in a process that does not become a node.
+    pub before_main_of_origin: fn(&os::Start, &[OsString]),
+    pub threads: scope::Threads,
 }
 
 #[linkme::distributed_slice(PEER_EXTENSIONS)]
@@ -47,13 +47,15 @@ impl Extension for Runtime {
         PEER_HARNESS.iter().any(|harness| (harness.before_main)())
     }
 
-    fn before_main_of_origin(&self, has_tests: bool) {
+    fn before_main_of_origin(&self, start: &os::Start, args: &[OsString], has_tests: bool) {
         if has_tests {
-            scope::has_peer_tests();
             client::run_by(std::os::unix::process::parent_id());
         }
-        PEER_HARNESS.iter().for_each(|harness| scope::find_plain_tests(harness.plain_test_scope));
         faults::linked().inspect(|faults| faults.before_main_of_origin());
+        for harness in PEER_HARNESS {
+            scope::find_tests_with(harness.threads);
+            (harness.before_main_of_origin)(start, args);
+        }
     }
 
     fn mailboxes(&self) -> Option<Arc<Mailboxes>> {

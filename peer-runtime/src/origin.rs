@@ -9,6 +9,7 @@ mod backtraces;
 mod barrier;
 mod boot;
 mod boot_result;
+pub(crate) mod build;
 mod call;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod call_name;

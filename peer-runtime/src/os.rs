@@ -20,5 +20,3 @@ pub use linux::*;
 mod portable;
 #[cfg(not(linux_backend))]
 pub use portable::*;
-
-pub(crate) mod thread;

@@ -4,3 +4,4 @@
 pub mod client;
 pub mod host;
 pub mod launch;
+pub mod run;

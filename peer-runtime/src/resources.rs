@@ -4,6 +4,7 @@ mod ports;
 mod priv_dir;
 mod priv_dir_name;
 pub mod slots;
+pub mod user_dir;
 
 use ports::Ports;
 use priv_dir::PrivDir;

@@ -3,6 +3,7 @@
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod barriers;
+mod cargo_bin;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod conclusion;
 pub(crate) mod console;
@@ -13,6 +14,7 @@ mod eventually;
 mod handle;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lane;
+mod loans;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod nested;
 mod nodes;
@@ -28,21 +30,27 @@ mod settle;
 mod stale;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod survivors;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+mod teardown;
 mod test_output;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+mod time_off;
 
+pub use cargo_bin::cargo_bin;
 pub use conclusion::{Conclusion, Occasion};
 pub use console::Show;
 pub use current::{
-    Entered, allow, checked, free_port, has_entered, mark_thread_of_test, priv_dir, root, scope, start, start_link,
+    Entered, Threads, allow, checked, entered, existing, free_port, priv_dir, root, scope, start, start_link,
 };
-pub(crate) use current::{barrier_gate, find_plain_tests, has_peer_tests, mailboxes, note};
+pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, note};
 pub use eventually::eventually;
 pub use handle::{Attachment, Replayable, Scope};
 pub use nested::Nested;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub use program::{end_by_harness, let_harness_end};
 pub(crate) use route::send_to_peer;
-pub use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
+pub use settle::{read_output, settle, settle_fully, settle_test, take_panic, unknown_crash};
 pub use stale::stale_handles;
 pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
+pub use teardown::{Dropping, View, look_before_drops};
 pub use test_output::{Printed, TestWriter, test_writer};

@@ -155,11 +155,20 @@ fn no_report_accuses_an_innocent_node() {
     judge_all(&names.collect::<Vec<_>>(), |name| {
         let text = fail(name);
         let mut misses = Blame::of(&text).misses(Culprit::Test, &["a row is missing"]);
-        // The errors that a node has logged are facts.
-        let has_facts = beginning(&text).contains("the cause is unknown; facts about the nodes:\n");
-        let mut said = beginning(&text).lines().filter(|line| !(has_facts && line.starts_with("  `nodes[1]` logged ")));
-        if has_facts != name.contains("logs_errors") {
-            misses.push("has facts although the node logged no error, or the reverse".to_owned());
+        // The errors that a node has logged are facts, and so are its state and what the test has done to it.
+        let facts = beginning(&text).split_once("the cause is unknown; facts about the nodes:\n").map(|it| it.1);
+        let facts: Vec<_> = facts.unwrap_or_default().lines().take_while(|line| line.starts_with("  ")).collect();
+        let mut said = beginning(&text).lines().filter(|line| !facts.contains(line));
+        let has = |start: &str| facts.iter().any(|line| line.starts_with(start));
+        let is = |ways: &[&str]| ways.iter().any(|way| name.contains(way));
+        let expected = [
+            ("  `nodes[1]` logged ", is(&["logs_errors"])),
+            ("  `nodes[1]` is down: ", is(&["halts", "is_killed", "is_stopped", "is_signalled"])),
+            ("  the test's last faults: `nodes[1]` ", is(&["::is_"])),
+        ];
+        let is_known = |line: &&str| expected.iter().any(|(start, _)| line.starts_with(start));
+        if expected.iter().any(|(start, holds)| has(start) != *holds) || !facts.iter().all(is_known) {
+            misses.push("has other facts than expected".to_owned());
         }
         if said.any(|line| line.contains(&format!("`{NODE}")) || line.contains("`nodes[")) {
             misses.push("names a node, at least as a candidate".to_owned());

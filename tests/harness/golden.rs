@@ -40,6 +40,7 @@ pub(crate) fn plain(text: &str) -> String {
             ("`, ", "s ago"),
             ("time=\"", "\""),
             ("` logged at ", "s"),
+            ("`kill` at ", "s"),
         ] {
             line = without_number(&line, before, after);
         }

@@ -50,6 +50,8 @@ fn missing_fixtures_are_reported_before_any_test_runs() {
             "`weight` of the group at tests/suites/refused.rs:35:5 reserves capacity for the nodes that the hook \
              `#[init_per_group]` starts",
             "`without_init::end_per_testcase` (tests/suites/refused.rs:39:14) takes `&TestStatus`: write `TestStatus`",
+            "is `shared`, so its nodes cannot join a test network",
+            "runs in the process of a `shared` hook, so it cannot take `&suite_refused::Cluster`",
             "`peer::main!(weight = 3)` reserves capacity for the nodes that the hook `#[init_per_suite]` starts",
         ] {
             ran.says(&[problem]);

@@ -12,7 +12,7 @@ const TEST: &str = "lanes::prints_and_polls";
 /// Runs [`TEST`]. Returns its output, its summary and its timeline.
 fn fail(target: &str, arguments: &[&str]) -> (Ran, Value, Vec<Value>) {
     let folder = Folder::new();
-    let ran = run(dumping(suite(target, &[TEST]), &folder).args(arguments)).failed();
+    let ran = run(dumping(suite(target, &[TEST]), &folder).args(arguments).env("PEER_FULL_REPORT", "1")).failed();
     let [(bundle, summary)] = bundles(&folder);
     let events = text(bundle.join("timeline.jsonl")).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     (ran, summary, events)
@@ -104,7 +104,8 @@ fn the_report_ends_with_the_command_that_cargo_needs() {
         let command = format!("PEER_SEED=7 cargo test -p peer-suites --test {target}{profile} -- --exact {TEST}");
         let [(bundle, summary)] = bundles(&folder);
         assert_eq!(summary["rerun"], command);
-        ran.says(&[&format!("| stopping\n\nrerun: {command}\n")]);
+        ran.says(&["\ncluster[1]: down: exit status 3\n", "\n  48 | Err(error.into())\n", " | ERROR kv: no quorum\n"]);
+        ran.says(&[&format!("/index.html\nrerun: {command}\n")]);
         assert!(text(bundle.join("report.txt")).ends_with(&format!("rerun: {command}\n")));
     }
 }

@@ -54,8 +54,8 @@ fn a_trap_says_which_ranks_still_run_and_where_they_wait() {
 }
 
 #[test]
-fn hooks_around_ranks_need_what_hooks_need() {
-    case("hooks::passes").failed().says(&["stock libtest does not support"]);
+fn hooks_run_around_ranks() {
+    case("hooks::passes").passed();
     // nextest sets this variable, and runs each test in its own process.
     let mut command = command(executable("suite_ranks"));
     let command = command.args(["--ignored", "--exact", "everywhere::hooks::passes"]).env("NEXTEST", "1");

@@ -294,21 +294,10 @@ fn a_hook_that_panics_is_not_the_panic_that_a_test_should_end_with() {
 }
 
 #[test]
-fn a_group_with_hooks_needs_a_harness_or_a_process_of_its_own() {
+fn a_group_with_hooks_runs_under_every_runner() {
     let arguments = ["--ignored", "--exact", "cases::grouped::has_an_init"];
     run(&mut harness(suite(), &arguments)).passed();
-    run(&mut harness(stock(), &arguments)).failed().says(&[
-        // The report names the line of the test, not a line of this crate.
-        "panicked at tests/suites/cases/cases.rs:",
-        "stock libtest does not support",
-        "[[test]]\nname = \"suite_main_stock\"\nharness = false\n",
-        "peer::main!();",
-    ]);
-    // nextest runs each test in a process of its own. Older versions do not set the variable for the mode.
-    let mode = "NEXTEST_EXECUTION_MODE";
-    run(harness(stock(), &arguments).env("NEXTEST", "1").env(mode, "process-per-test")).passed();
-    run(harness(stock(), &arguments).env("NEXTEST", "1")).passed();
-    run(harness(stock(), &arguments).env("NEXTEST", "1").env(mode, "several-tests")).failed();
+    run(&mut harness(stock(), &arguments)).passed();
     for exe in [stock(), suite()] {
         let shown = run(harness(exe, &[&arguments[..], &["--nocapture"]].concat()).env("NEXTEST", "1")).passed();
         let lines = shown.stderr.lines().filter(|line| line.ends_with("| hello from a node: of the group"));

@@ -67,8 +67,9 @@ fn limits_and_skips_hold_under_the_stock_harness_and_under_nextest_too() {
     run("init_per_suite hangs", "whole::before_the_group").failed().says(&["timed out after 2s"]);
     run("hurries hangs", "whole::group::hurried::hurries").failed().says(&["timed out after 300ms"]);
     run("test lacks room", "whole::before_the_group").failed().says(&["Too many open files"]);
-    let refused = support::run(suite("suite_stock", &["--exact", "whole::before_the_group"]).env("SUITE", ""));
-    refused.failed().says(&["which stock libtest does not support"]);
+    let stock = |test| support::run(suite("suite_stock", &["--exact", test]).env("SUITE", ""));
+    stock("whole::before_the_group").passed();
+    stock("whole::group::nested").failed().says(&["is a `sequence`, which stock libtest does not support"]);
 }
 
 #[test]

@@ -31,7 +31,9 @@ fn plain_that_panics() {
 #[test]
 #[ignore = "other tests run it"]
 fn thread_without_scope() {
-    std::thread::spawn(|| drop(play(server(), peer::start_link))).join().unwrap();
+    // A thread that the initializer of a static starts belongs to no test.
+    static STARTED: std::sync::Once = std::sync::Once::new();
+    STARTED.call_once(|| std::thread::spawn(|| drop(play(server(), peer::start_link))).join().unwrap());
 }
 
 #[peer_test]

@@ -51,3 +51,13 @@ async fn an_attempt_that_hangs_is_abandoned() {
     assert!(error.is_timeout(), "{error}");
     says(&error, &["the only attempt: it did not finish"]);
 }
+
+#[peer_test]
+async fn it_can_block_the_thread_of_a_runtime() -> peer::Result {
+    let mut looks = 0;
+    let third = || {
+        looks += 1;
+        std::future::ready(looks == 3)
+    };
+    Ok(peer::block_on(eventually(peer::UNLIMITED, third))?)
+}

@@ -52,10 +52,7 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[peer::test]
-fn resources_need_a_scope() {
-    for error in std::thread::spawn(|| [peer::priv_dir().unwrap_err(), peer::free_port().unwrap_err()]).join().unwrap()
-    {
-        assert!(error.is_noscope());
-        says(error, &["this thread has no scope", "`enter()`", "not the thread of a test"]);
-    }
+fn a_thread_has_the_resources_of_its_test() -> peer::Result {
+    assert_eq!(std::thread::spawn(peer::priv_dir).join().unwrap()? == peer::priv_dir()?, FOLLOWS_THREADS);
+    Ok(())
 }

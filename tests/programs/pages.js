@@ -24,7 +24,7 @@ function bundle() {
 }
 
 const lanes = () => ({
-  lanes: all("svg [role=button]:not(.mark, .error)").map(label => label.firstChild.textContent),
+  lanes: all("svg [role=button]:not(.mark, .error, .warning)").map(label => label.firstChild.textContent),
   errors: all("#lines .error span:last-child").filter(isRed).map(span => span.textContent),
   connections: texts("#lines .connection span:last-child"),
   drawn: {
@@ -35,11 +35,19 @@ const lanes = () => ({
   blamed: texts(".blamed h3"),
 });
 
-const linesOf = element => Math.round(element.clientHeight / parseFloat(getComputedStyle(element).lineHeight));
+function repeats() {
+  const shown = () => texts("#lines .warning span:last-child"), folded = shown();
+  all("#fold")[0].click();
+  return { folded, unfolded: shown().length, drawn: all("svg .warning").length > 0 };
+}
+
 const index = () => ({
   totals: texts(".badge"),
   facts: texts("p")[0],
-  lines: distinct(all("#results pre:not(:empty)").map(linesOf)),
+  cut: all("#results pre").filter(text => text.scrollWidth > text.clientWidth).length,
+  groups: texts(".same"),
+  grouped: texts(".grouped a"),
+  details: texts("#results pre + pre:not(:empty)"),
 });
 
-Object.assign(globalThis, { bundle, lanes, index });
+Object.assign(globalThis, { bundle, lanes, repeats, index });

@@ -56,7 +56,7 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
         let index = inspect(&bundle.join("../../index.html"), "index", is_dark);
         assert_eq!(index["totals"], json!(["1 failed", "2 flaky", "0 skipped", "1 passed"]));
         assert_eq!(index["links"].as_array().unwrap().len(), 4);
-        assert_eq!(index["lines"], json!([1]), "each cause takes one line");
+        assert_eq!((&index["cut"], &index["groups"]), (&json!(0), &json!([])));
         says(&index["facts"], &[" UTC · 4 tests"]);
     }
     [first, second].iter().for_each(remove_kept);
@@ -94,4 +94,49 @@ async fn the_page_has_the_lane_of_the_test_and_blames_only_with_proof() {
             (&json!(format!("{title}: cluster[0] src/kv.rs:1")), &blamed)
         );
     }
+}
+
+#[remote]
+fn retry() {
+    (1..=9).for_each(|attempt| println!("WARN attempt {attempt} was refused"));
+}
+
+async fn misses_a_row(nodes: Nodes) -> peer::Result {
+    nodes[0].call(retry, ()).await?;
+    nodes[0].wait_for_line("attempt 9").await?;
+    Err("a row is missing")?
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "run by the test below"]
+async fn driven_storm_1(nodes: Nodes) -> peer::Result {
+    misses_a_row(nodes).await
+}
+
+#[peer_test]
+#[ignore = "run by the test below"]
+async fn driven_storm_2() -> peer::Result {
+    Err("a row is missing")?
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "run by the test below"]
+async fn driven_storm_3(nodes: Nodes) -> peer::Result {
+    misses_a_row(nodes).await
+}
+
+#[peer_test(timetrap = "off")]
+async fn the_pages_fold_warnings_and_group_equal_causes() {
+    installed("chromium", "chromium");
+    let (folder, mut storms) = (Folder::new(), support::command(std::env::current_exe().unwrap()));
+    storms.args(["--ignored", "pages::driven_storm_", "--test-threads=1"]);
+    run(&mut dumping(storms, &folder)).failed();
+    let [(bundle, _), _, _] = bundles(&folder);
+    let folded = ["WARN attempt 1 was refused +7 similar", "WARN attempt 9 was refused"];
+    let page = inspect(&bundle.join("index.html"), "repeats", false);
+    assert_eq!([&page["folded"], &page["unfolded"], &page["drawn"]], [&json!(folded), &json!(9), &json!(true)]);
+    let index = inspect(&bundle.join("../../index.html"), "index", false);
+    assert_eq!(index["groups"], json!(["2 tests with the same cause"]));
+    assert_eq!(index["grouped"], json!(["pages::driven_storm_1", "pages::driven_storm_3"]));
+    says(&index["details"], &["`nodes[0]` warned 9 times"]);
 }

@@ -74,6 +74,25 @@ impl Cluster {
     }
 }
 
+#[peer_test]
+#[ignore = "run by the test below"]
+async fn driven_crashed_backend() -> peer::Result {
+    let cluster = Cluster::new().await?;
+    let (server, client) = (peer::start_link(cluster.server()).await?, cluster.client().await?);
+    client.input("select pg_backend_pid();\n")?;
+    assert!(Command::new("sh").args(["-c", "kill -SEGV $0", client.next_line().await?.text()]).status()?.success());
+    server.wait_for_line("reinitializing").await?;
+    Err("a row is missing")?
+}
+
+#[peer_test]
+fn the_crash_of_a_backend_is_a_fact() {
+    installed("postgres", PACKAGE);
+    let text = run(&mut driven!("driven_crashed_backend")).failed().text();
+    let is_fact = |line: &str| line.starts_with("  `") && line.contains("` logged at ");
+    assert!(text.lines().any(|line| is_fact(line) && line.contains("was terminated by signal 11")), "{text}");
+}
+
 /// Returns the last number that the client printed.
 async fn last_number(client: &Peer) -> Option<u64> {
     last_words(client).await.lines().rev().find_map(|line| line.parse().ok())

@@ -42,4 +42,25 @@ mod without_init {
     async fn passes() {}
 }
 
+#[peer_group(network)]
+mod local {
+    use super::*;
+
+    #[init_per_group]
+    async fn start() -> Cluster {
+        Cluster
+    }
+
+    #[peer_group]
+    mod shared {
+        use super::*;
+
+        #[init_per_group(shared)]
+        async fn start(_cluster: &Cluster) {}
+
+        #[peer_test]
+        async fn passes() {}
+    }
+}
+
 peer::main!(weight = 3);

@@ -120,13 +120,14 @@ fn fifo_of(ledger: &str) -> PathBuf {
     PathBuf::from(ledger).with_file_name("rows")
 }
 
-/// Starts a peer on a thread that belongs to no test, so that this process prints the peer's output as it reads it.
+/// Starts a peer on a thread that belongs to no test, so that this process prints the peer's output as it reads it. A thread
+/// that a `OnceLock` starts is such a thread.
 fn start_without_scope(options: StartOptions) -> Peer {
-    let started = thread::spawn(move || {
+    let start = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(peer::start(options)).unwrap()
-    });
-    started.join().unwrap()
+    };
+    std::sync::OnceLock::new().get_or_init(|| thread::spawn(start).join().unwrap()).clone()
 }
 
 /// Brings the peers to the state of the cell, which one of the processes reports.

@@ -221,9 +221,10 @@ impl Warden {
             self.over = Some(Instant::now());
             return Ok(());
         }
-        // After a timetrap, the origin first reads the stacks of its peers for its report. It competes for the
+        // After a failure, the origin first reads the stacks of its peers for its report. It competes for the
         // processors with the spinning peers of all other cells, which makes that many times slower.
-        let deadline = Instant::now() + if self.plan.way == Way::Timetrap { 4 * DEADLINE } else { DEADLINE };
+        let has_report = matches!(self.plan.way, Way::Timetrap | Way::Assertion | Way::PanicInTask);
+        let deadline = Instant::now() + if has_report { 4 * DEADLINE } else { DEADLINE };
         while self.ended.is_none() {
             if !self.next(deadline) {
                 return Err("the origin has not ended".to_owned());

@@ -10,7 +10,7 @@ use super::network::Net;
 
 /// Heals the network and the peers of the current scope. Leaves the peers of its groups alone, which other tests share.
 pub(crate) async fn heal_all() -> Result<(), Error> {
-    let Some(scope) = scope::scope() else { return Ok(()) };
+    let scope = scope::scope();
     if let Some(net) = Net::current() {
         net.heal().await?;
     }

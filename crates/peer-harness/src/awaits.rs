@@ -5,14 +5,26 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use peer_base::diag::trace::Trace;
-use peer_node::node::awaits::poll_again;
+use peer_inspect::OwnFuture;
+use peer_node::node::awaits::{Clones, poll_again};
 use tokio::sync::Notify;
 
-/// Runs a future. Each time `look` is notified, calls `say` with the source location at which the future waits.
+/// What is known about the `await` at which a future is suspended.
+pub(crate) struct Suspended(Clones, Option<OwnFuture>);
+
+impl Suspended {
+    /// Returns the source location. This reads debug information, which may take seconds.
+    pub(crate) fn trace(self) -> Option<Trace> {
+        // A future that nothing can wake, such as `pending()`, does not clone its waker.
+        self.0.trace().or_else(|| self.1?.trace())
+    }
+}
+
+/// Runs a future. Each time `look` is notified, calls `say` with the place at which the future waits.
 pub(crate) async fn observed<T>(
     mut future: Pin<Box<dyn Future<Output = T>>>,
     look: &Notify,
-    say: impl Fn(Option<Trace>),
+    say: impl Fn(Suspended),
 ) -> T {
     loop {
         tokio::select! {
@@ -21,7 +33,7 @@ pub(crate) async fn observed<T>(
         }
         let again = |cx: &mut Context<'_>| Poll::Ready(poll_again(cx.waker(), |cx| future.as_mut().poll(cx)));
         let (polled, clones) = poll_fn(again).await;
-        say(clones.trace());
+        say(Suspended(clones, polled.is_pending().then(|| OwnFuture::at(&future))));
         if let Poll::Ready(result) = polled {
             return result;
         }

@@ -70,8 +70,6 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     failure::observe(scope::settle_test);
     quit::watch();
     ending::arm();
-    // This harness runs no plain `#[test]`, so every thread except this one belongs to a test or a hook.
-    scope::mark_thread_of_test();
     let cancel = Cancel::default();
     if let Err(error) = signals::watch(&cancel) {
         sink.note("", Note::SignalsNotWatched(error.to_string()));
@@ -88,6 +86,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
         factor: factor.unwrap_or(1.0),
         fail_fast: arguments.fail_fast,
         filtered: all - tests.len(),
+        lasting: None,
     };
     let guard = ExitGuard::arm(sink.clone());
     let summary = run::run(&plan, options, &cancel, &sink);

@@ -29,4 +29,4 @@ pub use status::TestStatus;
 pub(crate) use synchronous::drive;
 pub use synchronous::synchronous;
 pub use test::{Body, Leaks, TESTS, Test};
-pub(crate) use test::{Each, is_test_executable, tests};
+pub(crate) use test::{Each, Given, is_test_executable, tests};

@@ -63,6 +63,10 @@ pub(super) fn plain_test_began(scope: &Scope) {
     PLAIN_TESTS.lock().push(scope.clone());
 }
 
+pub(super) fn plain_tests() -> Vec<Scope> {
+    PLAIN_TESTS.lock().clone()
+}
+
 pub(super) fn plain_test_ended(scope: &Scope) {
     PLAIN_TESTS.lock().retain(|running| running.id() != scope.id());
 }

@@ -3,7 +3,7 @@
 //! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
 //!
 //! The core modules are layered in this order: `declare`, `outcome`, `event`, `plan`, `run`. None of them imports a
-//! later one. `report` turns events into text. `cli` and `stock` connect `run` with `report`. `plain_test` supports the
+//! later one. `report` turns events into text. `cli` and `single` connect `run` with `report`. `plain_test` supports the
 //! tests that libtest runs itself, and `ending` cleans up at process exit.
 
 mod awaits;
@@ -11,11 +11,13 @@ mod awaits;
 mod bundle;
 #[cfg(feature = "harness")]
 mod cli;
+mod concurrent;
 mod declare;
 mod ending;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod event;
 mod everywhere;
+mod fixture_host;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod outcome;
 mod plain_test;
@@ -30,11 +32,15 @@ pub mod rerun;
 pub mod run;
 mod runner;
 mod running;
+mod scenario;
 mod settings;
+mod single;
 mod skip;
 mod stock;
+mod termination;
 
 pub use declare::{Member, Rank, TestStatus};
+pub use scenario::{ScenarioResult, scenario};
 pub use skip::{comment, skip};
 
 /// Everything of this crate that generated code uses. Not public API: it changes without notice.

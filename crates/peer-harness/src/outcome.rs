@@ -9,9 +9,11 @@ mod finished;
 mod incidents;
 mod node_panics;
 mod peers;
+mod remote;
 
 pub use attempt::AttemptOutcome;
 pub(crate) use errors::{Raised, claim_panic, not_booted, returned};
 pub(crate) use finished::{Finished, Subject};
 pub(crate) use incidents::{Consequences, Ended};
 pub(crate) use peers::Peers;
+pub(crate) use remote::Remote;

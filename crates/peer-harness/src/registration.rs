@@ -1,12 +1,15 @@
 //! The entry of this crate in the link-time table of the runtime.
 
+use std::ffi::OsString;
+
 use peer_node::protocol::registry;
 use peer_runtime::hook::{Harness, PEER_HARNESS};
+use peer_runtime::os::Start;
 
-use super::{declare, everywhere, plain_test};
+use super::{declare, everywhere, fixture_host, plain_test};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
-static HARNESS: Harness = Harness { before_main, plain_test_scope: plain_test::scope };
+static HARNESS: Harness = Harness { before_main, before_main_of_origin, threads: plain_test::THREADS };
 
 /// Returns whether this executable has tests. If it does, also registers the remote functions that run those tests in
 /// nodes.
@@ -16,4 +19,9 @@ fn before_main() -> bool {
         registry::add(&everywhere::FUNCTIONS);
     }
     is_test
+}
+
+fn before_main_of_origin(start: &Start, args: &[OsString]) {
+    plain_test::follow_threads();
+    fixture_host::serve_if_asked(start, args);
 }

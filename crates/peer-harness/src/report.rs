@@ -6,12 +6,14 @@
 #[cfg(feature = "harness")]
 mod bundle;
 mod exit_guard;
+mod forwarded;
 #[cfg(feature = "harness")]
 mod human;
 #[cfg(feature = "harness")]
 mod json;
 #[cfg(feature = "junit")]
 mod junit;
+mod length;
 mod libtest;
 #[cfg(feature = "harness")]
 mod libtest_json;
@@ -38,8 +40,10 @@ mod uncaptured;
 #[cfg(feature = "harness")]
 pub(crate) use exit_guard::ExitGuard;
 pub(crate) use exit_guard::{arm as guard_exits, fail_process};
-pub(crate) use libtest::Libtest;
+pub(crate) use forwarded::Forwarded;
+pub(crate) use libtest::{Destination, Libtest};
 pub(crate) use live::{flush as flush_live, sink as live_sink};
+pub(crate) use notes::note;
 pub(crate) use plain::problems;
 pub(crate) use plain_test::{PlainReport, print_captured};
 #[cfg(feature = "harness")]
@@ -48,4 +52,4 @@ pub(crate) use reporter::{list, print, start};
 pub(crate) use running::print_running;
 #[cfg(feature = "harness")]
 pub(crate) use settings::{Format, ReportSettings};
-pub(crate) use uncaptured::{print_cleared, print_note};
+pub(crate) use uncaptured::{after_run, print_cleared, print_note};

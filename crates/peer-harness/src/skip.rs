@@ -38,9 +38,7 @@ use super::everywhere;
 /// ```
 pub fn skip(why: impl Into<String>) -> ! {
     let why = truncate::text(&why.into()).into_owned();
-    if let Some(scope) = scope::scope() {
-        scope.panics().skip(&why);
-    }
+    scope::scope().panics().skip(&why);
     resume_unwind(Box::new(Skip(why)))
 }
 
@@ -85,7 +83,5 @@ pub fn comment(text: impl Into<String>) {
     if everywhere::comment(&text) {
         return;
     }
-    if let Some(scope) = scope::scope() {
-        scope.comment(text);
-    }
+    scope::scope().comment(text);
 }

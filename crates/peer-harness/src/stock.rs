@@ -2,29 +2,26 @@
 //! which here contains only that test.
 
 use std::panic::resume_unwind;
-use std::sync::LazyLock;
-use std::thread;
-use std::time::Duration;
+use std::sync::{LazyLock, OnceLock};
 
-use peer_base::util::name;
-use peer_report::report::Report;
-use peer_report::verdict::{ShouldPanic, TestVerdict};
-use peer_runtime::process::launch;
-use peer_runtime::resources::slots;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{name, threads};
+use peer_report::verdict::{ShouldPanic, SkippedBy, TestVerdict};
+use peer_runtime::os;
 
 use super::declare::{self, Repeat, TESTS, Test};
-use super::event::{Event, events};
+use super::event::{Event, EventSink, Summary};
 use super::plan::{self, Branch};
-use super::report::{self, Libtest};
-use super::run::{self, Cancel, Options};
-use super::settings::Settings;
-use super::{ending, plain_test, runner};
-
-#[cfg(feature = "harness")]
-mod termination;
+use super::report::{self, Destination, Libtest};
+use super::run::{self, Due, Hooks, Results};
+use super::single::{self, Deciding};
+use super::{ending, plain_test, runner, termination};
 
 /// One error message for each mistake in this executable's declarations.
 static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
+
+/// The id of the process whose groups close at its exit. A forked child has another id.
+static WITH_GROUPS: OnceLock<u32> = OnceLock::new();
 
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
 ///
@@ -37,104 +34,60 @@ pub fn run_test(module: &str, name: &str) {
     let Some(test) = found else {
         panic!("peer: test `{module}::{name}` is missing from the table of tests of this executable")
     };
-    report::guard_exits();
-    #[cfg(feature = "harness")]
-    super::quit::watch();
-    plain_test::watch();
+    single::watch();
     let _not_plain = plain_test::NotPlain::new();
     let plan = Branch::suite(&[test]);
-    let settings = match check(&plan) {
-        Ok(settings) => settings,
-        // A panic here could make libtest pass this `#[should_panic]` test. To fail the test, print the error and
-        // return without panicking.
-        Err(why) if test.should_panic != ShouldPanic::No => return report::problems(&[why]),
-        Err(why) => panic!("peer: {why}"),
-    };
-    slots::keep_to(settings.jobs, launch::machines());
-    let mut reporter = Libtest::new(runner::is_nextest());
-    let options = Options {
-        slots: u32::MAX,
-        live: reporter.is_live(),
-        keeps_output: reporter.shows_output(),
-        // Libtest has already left out ignored tests.
-        ignored: true,
-        factor: settings.factor.unwrap_or(1.0),
-        ..Options::default()
-    };
-    #[cfg(feature = "harness")]
-    let deciding = termination::guarded(|cancel| run_and_report(&plan, options, cancel, &mut reporter));
-    #[cfg(not(feature = "harness"))]
-    let deciding = run_and_report(&plan, options, &Cancel::default(), &mut reporter);
+    let lasts = !runner::is_process_per_test() && plan.any(&|branch| branch.owner().is_some());
+    if lasts {
+        WITH_GROUPS.get_or_init(|| {
+            os::at_exit(on_exit);
+            termination::before_death(|| close_groups(Due::All));
+            std::process::id()
+        });
+    }
+    let mut reporter = Libtest::new(runner::is_nextest(), Destination::Captured);
+    let deciding =
+        check(&plan).and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
+    if lasts {
+        close_groups(Due::Finished { runs_ignored: Libtest::runs_ignored() });
+    }
     end(test, deciding);
 }
 
-/// Runs the tests and hooks in `plan`, and prints their events. Returns the result that decides the test's verdict.
-fn run_and_report(
-    plan: &Branch,
-    options: Options,
-    cancel: &Cancel,
-    reporter: &mut Libtest,
-) -> Result<Option<Deciding>, String> {
-    let (sink, events) = events();
-    thread::scope(|threads| {
-        let mut deciding: Option<Deciding> = None;
-        let run = move || run::run(plan, options, cancel, &sink);
-        let scheduler = thread::Builder::new().name("scheduler".to_owned()).spawn_scoped(threads, run);
-        let scheduler = scheduler.map_err(|error| format!("cannot start a thread for the test: {error}"))?;
-        // Print the reports on this thread, because libtest captures this thread's output.
-        while let Ok(event) = events.next(Duration::MAX) {
-            let Some(event) = event else { continue };
-            // Stop at `RunFinished` instead of waiting for the channel to close. A thread that the run has abandoned
-            // still holds a sender, which keeps the channel open.
-            let is_last = matches!(event, Event::RunFinished(_));
-            if let Event::UnitFinished { finished, .. } = &event {
-                deciding = Deciding::choose(deciding, Deciding::of(&finished.report));
-            }
-            reporter.event(event);
-            if is_last {
-                break;
-            }
-        }
-        match scheduler.join() {
-            Ok(_) => Ok(deciding),
-            Err(panic) => resume_unwind(panic),
-        }
-    })
-}
-
-/// The parts of a result that libtest needs.
-struct Deciding {
-    verdict: TestVerdict,
-    is_test: bool,
-    panic: Option<String>,
-}
-
-impl Deciding {
-    fn of(report: &Report) -> Self {
-        let is_test = report.test().is_some();
-        let problem = report.decisive().and_then(|attempt| attempt.problem.as_ref());
-        Self {
-            verdict: report.verdict.clone(),
-            is_test,
-            // Only a panic of the test itself is passed on for libtest's `#[should_panic]` check, not a panic of a
-            // hook.
-            panic: problem.filter(|_| is_test).and_then(|problem| problem.panic_message()).map(str::to_owned),
-        }
-    }
-
-    /// Chooses which of two results decides the verdict. The latest failure wins. If nothing failed, the latest run of
-    /// the test that was not skipped wins.
-    fn choose(before: Option<Self>, new: Self) -> Option<Self> {
-        match before {
-            Some(before) if before.verdict.fails() && !new.verdict.fails() => Some(before),
-            Some(before) if !new.is_test && !new.verdict.fails() || new.verdict.is_skip() => Some(before),
-            _ => Some(new),
-        }
+extern "C" fn on_exit() {
+    if WITH_GROUPS.get() == Some(&std::process::id()) {
+        // The exiting thread has already lost its thread-locals.
+        threads::run_apart("peer-exit", || close_groups(Due::All));
     }
 }
 
-/// Returns the settings for running the single test in `plan`. Fails if libtest or nextest cannot run that test.
-fn check(plan: &Branch) -> Result<Settings, String> {
+/// Runs the end hooks of groups. Their failures belong to no test, so they fail the run.
+fn close_groups(due: Due) {
+    // A group must not close while another thread still closes a group inside it.
+    static TURN: Mutex<()> = Mutex::new(());
+    let _turn = TURN.lock();
+    let groups = run::take_due(due);
+    if groups.is_empty() {
+        return;
+    }
+    let close = |sink: &EventSink| {
+        let hooks = Hooks { cancel: &termination::CANCEL, sink, results: &Results::new(sink, 0, false) };
+        for (open, has_failed) in groups {
+            hooks.close(open, (Vec::new(), has_failed), &|_| None);
+        }
+        sink.send(Event::RunFinished(Summary::default()));
+    };
+    let why = match single::reported(close, &mut Libtest::new(false, Destination::Uncaptured)) {
+        Ok(deciding) if !deciding.as_ref().is_some_and(|it| it.verdict.fails()) => return,
+        Ok(_) => "a group has failed, as reported above, so the run fails".to_owned(),
+        Err(why) => why,
+    };
+    report::problems(&[why]);
+    ending::fail_run();
+}
+
+/// Fails if libtest or nextest cannot run the single test in `plan`.
+fn check(plan: &Branch) -> Result<(), String> {
     if !PROBLEMS.is_empty() {
         return Err(PROBLEMS.join("\npeer: "));
     }
@@ -142,13 +95,10 @@ fn check(plan: &Branch) -> Result<Settings, String> {
         // A repeated group runs all its tests together in each round, but libtest runs the tests one by one.
         return Err(needs_main("is repeated"));
     }
-    if plan.any(&Branch::needs_plan) && !runner::is_process_per_test() {
-        return Err(needs_main("has hooks or is a sequence"));
+    if plan.any(&|branch| branch.group.sequence) && !runner::is_process_per_test() {
+        return Err(needs_main("is a `sequence`"));
     }
-    // Libtest controls the number of threads and the order, so preset these settings instead of reading them from the
-    // environment.
-    let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
-    settings.or_environment().map_err(|problems| problems.join("\npeer: "))
+    Ok(())
 }
 
 fn needs_main(what: &str) -> String {
@@ -168,8 +118,15 @@ fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
         ShouldPanic::Yes => Some("skipped"),
         ShouldPanic::With(expected) => Some(expected),
     };
+    let deciding = deciding.and_then(|deciding| match deciding.as_ref().map(|it| &it.verdict) {
+        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => {
+            Err(format!("the test did not run, because a node of `{hook}` went down; its report follows at the exit"))
+        }
+        _ => Ok(deciding),
+    });
     match (deciding, expected) {
         (Err(why), None) => panic!("peer: {why}"),
+        // A panic could make libtest pass this `#[should_panic]` test, so fail it by returning.
         (Err(why), Some(_)) => report::problems(&[why]),
         // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make this
         // `#[should_panic]` test pass by raising the expected panic.

@@ -28,12 +28,18 @@ mod traced;
 pub use crash_watch::{CheckDepth, Condition, CrashWatch, Tracing, is_traceable};
 pub use elf::Elf;
 #[cfg(not(stacks))]
-pub use none::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
+pub use none::{
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe, may_hang, of_crash,
+    place_of_main, replies,
+};
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;
 #[cfg(stacks)]
-pub use traced::{BlockedStack, OwnStack, OwnThread, Sample, Stacks, Watch, describe, of_crash, place_of_main};
+pub use traced::{
+    BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe, may_hang, of_crash,
+    place_of_main, replies,
+};
 pub use view::{Connection, Functions};
 
 /// Whether this build can inspect processes.

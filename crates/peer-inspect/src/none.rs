@@ -1,5 +1,6 @@
 //! Stand-ins for builds that cannot inspect processes. They have the interface of `traced`, and report nothing.
 
+use std::pin::Pin;
 use std::time::Instant;
 
 use peer_base::diag::crash_report::CrashReport;
@@ -37,7 +38,7 @@ impl Stacks {
     }
 
     /// Does nothing, because this build cannot read tasks.
-    pub fn inspect(&self, _: Instant, _: bool, _: &Functions) {}
+    pub fn inspect(&self, _: Option<Instant>, _: Instant, _: bool, _: &Functions) {}
 
     /// Returns no evidence of a hang.
     pub fn hang(&self) -> Hang {
@@ -101,6 +102,22 @@ impl BlockedStack {
     }
 }
 
+/// A stand-in for a suspended future of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnFuture;
+
+impl OwnFuture {
+    /// Returns a value that stands for the future.
+    pub fn at<T>(_: &Pin<Box<dyn Future<Output = T>>>) -> Self {
+        Self
+    }
+
+    /// Returns `None`, because the source location is unknown.
+    pub fn trace(self) -> Option<Trace> {
+        None
+    }
+}
+
 /// A stand-in for a thread of this process.
 #[derive(Clone, Copy, Debug)]
 pub struct OwnThread;
@@ -131,4 +148,17 @@ impl Watch {
 /// Returns `None`, because the source location of the main thread is unknown.
 pub fn place_of_main(_: u32) -> Option<String> {
     None
+}
+
+/// Returns `false`, because this build could not find out where a node hangs.
+pub fn may_hang(_: &[u32]) -> bool {
+    false
+}
+
+/// Does nothing, because this build does not watch connections.
+pub fn count_replies() {}
+
+/// Returns no replies.
+pub fn replies(_: &[u32], _: &[u16]) -> Vec<(Instant, usize)> {
+    Vec::new()
 }

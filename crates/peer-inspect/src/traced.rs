@@ -20,11 +20,13 @@ mod module;
 mod movement;
 mod names;
 mod progress;
+mod replies;
 mod requests;
 mod running;
 mod sample;
 mod sampled;
 mod sections;
+mod signs;
 mod snapshots;
 mod sockets;
 mod symbols;
@@ -35,6 +37,7 @@ mod units;
 mod unwind;
 
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -49,8 +52,10 @@ use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::trace::Trace;
 use peer_base::util::timeouts::{Deadline, STOPPED};
 use progress::Baseline;
+pub use replies::{count_replies, replies};
 pub use sample::Sample;
 use sampled::{Node, Sampled};
+pub use signs::may_hang;
 pub use unanswered::Watch;
 
 use super::view::{Functions, NodeStacks};
@@ -96,9 +101,14 @@ impl Stacks {
     }
 
     /// Reads the tasks of the nodes, and determines what each task waits for. The nodes must still be running. The time
-    /// budget is smaller if the test run was interrupted.
-    pub fn inspect(&self, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
-        self.0.inspect(failed_at, if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN }, functions);
+    /// budget is smaller if the test run was interrupted. Requests count if they were unanswered shortly before the failure,
+    /// or at any time after `since`.
+    pub fn inspect(&self, since: Option<Instant>, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
+        self.0.inspect(
+            &connections::period(since, failed_at),
+            if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN },
+            functions,
+        );
     }
 
     /// Returns the possible reasons why the nodes do not answer.
@@ -168,6 +178,26 @@ impl OwnStack {
     /// Returns the frames of user code in this stack.
     pub fn trace(self) -> Option<Trace> {
         place::trace(&frames(Lines::OfUser, &Sample::copied(std::process::id(), vec![self.0?]).ok()?)?)
+    }
+}
+
+/// A suspended future of this process.
+#[derive(Clone, Copy, Debug)]
+pub struct OwnFuture(u64);
+
+impl OwnFuture {
+    /// Remembers the address of the pointer to a future.
+    pub fn at<T>(pointer: &Pin<Box<dyn Future<Output = T>>>) -> Self {
+        Self(std::ptr::from_ref(pointer).addr() as u64)
+    }
+
+    /// Reads the `await` at which the future is suspended from its state. The result is arbitrary if the pointer has
+    /// moved since.
+    pub fn trace(self) -> Option<Trace> {
+        let pid = std::process::id();
+        let (module, image) = module::executable(&Sample::copied(pid, Vec::new()).ok()?)?;
+        let tasks = tasks::Tasks { types: module.tasks(), memory: &memory::Memory::of(pid).ok()?, image };
+        tasks.read(tasks.boxed(self.0)?).branches.iter().find_map(|branch| place::trace(&branch.frames))
     }
 }
 

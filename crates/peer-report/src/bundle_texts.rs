@@ -15,6 +15,7 @@ use super::render::stacks;
 use crate::facts::description::Description;
 use crate::facts::files::Core;
 use crate::facts::line::Line;
+use crate::foreign::log_groups;
 use crate::page;
 use crate::report::Report;
 
@@ -38,8 +39,9 @@ pub fn of(report: &Report, run: &Run) -> Vec<(String, String)> {
     }
     texts.retain(|(_, text)| !text.is_empty());
     texts.iter_mut().for_each(|(_, text)| *text = Palette::Plain.sanitize(text).into_owned());
-    let summary = summary::json(&result, run, texts.iter().map(|(name, _)| name.clone()).collect());
-    let timeline = timeline::json(&result);
+    let sorted = log_groups::sort(result.last.output.iter().map(|line| &*line.text));
+    let summary = summary::json(&result, &sorted, run, texts.iter().map(|(name, _)| name.clone()).collect());
+    let timeline = timeline::json(&result, &sorted);
     let page = page::of_test(&report.name, &summary, &timeline);
     let last = [("summary.json", summary), ("timeline.jsonl", timeline), (page::FILE, page)];
     texts.extend(last.map(|(name, text)| (name.to_owned(), text)));

@@ -9,4 +9,5 @@ pub mod limits;
 pub mod line;
 pub mod place;
 pub mod replay;
+pub mod standing;
 pub mod timeline;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::diag::location::Location;
 use peer_base::util::timeouts;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::rank_failure::RankFailure;
 use crate::facts::leak::Leak;
@@ -13,13 +13,14 @@ use crate::foreign::client_errors::mentions_timeout;
 use crate::foreign::places;
 
 /// Why an attempt of a test or a hook did not pass.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Problem {
     /// The body panicked.
     Panicked(PanicProblem),
     /// The body returned an error.
     Returned(ErrorProblem),
     /// The body did not pass in one of the nodes.
+    #[serde(skip_deserializing)]
     Rank(Box<RankFailure>),
     /// One of the nodes did not boot.
     Boot(ErrorProblem),
@@ -50,7 +51,7 @@ pub enum Problem {
 }
 
 /// A panic.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PanicProblem {
     pub message: String,
     /// When the panic happened. This field and `location` are set only if this crate's panic hook saw the panic.
@@ -62,7 +63,7 @@ pub struct PanicProblem {
 }
 
 /// An error.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ErrorProblem {
     /// The text of the error. An error of this library lacks its node's output, which a report shows elsewhere.
     pub text: String,
@@ -74,7 +75,7 @@ pub struct ErrorProblem {
 }
 
 /// What is known about an error of this library.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct OwnError {
     /// The text without the hint that suggests a longer time limit.
     pub text_for_hang: String,
@@ -88,13 +89,17 @@ pub struct OwnError {
 }
 
 /// The exit of a linked peer that the test did not notice.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Crash {
     /// Names the peer and says what happened, in one line.
     pub text: String,
     pub location: Option<Location>,
     /// Whether the test had asked the peer to stop.
     pub was_stopping: bool,
+    /// Whether that stop took too long, so that the peer was killed.
+    pub has_hung: bool,
+    /// Says what the test had just dropped, if that may be the reason for the exit.
+    pub dropped: Option<String>,
 }
 
 impl Problem {
@@ -155,6 +160,12 @@ impl Problem {
         };
         let since = at.and_then(|at| at.elapsed().ok()).unwrap_or_default();
         Instant::now().checked_sub(since).unwrap_or_else(Instant::now)
+    }
+
+    /// Whether [`at`](Self::at) may be later than the failure. A `?` with a foreign error type leaves no trace, so the
+    /// test has dropped its variables before the error is seen.
+    pub fn is_seen_late(&self) -> bool {
+        matches!(self.innermost(), Self::Returned(ErrorProblem { location: None, .. }))
     }
 
     /// Whether an event on a node may have caused this problem.
@@ -275,10 +286,16 @@ impl fmt::Display for Problem {
             Self::UnnoticedCrash(exits) => {
                 let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
                 f.write_str(&lines.join("\n"))?;
+                exits.iter().find_map(|exit| exit.dropped.as_ref()).map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
                 if exits.iter().any(|exit| !exit.was_stopping) {
                     f.write_str("\n  help: if the test expects this exit, wait for it with the peer's `gone()`")?;
                 }
-                if exits.iter().any(|exit| exit.was_stopping) {
+                if exits.iter().any(|exit| exit.has_hung) {
+                    f.write_str(
+                        "\n  help: if a healthy stop takes this long, raise the limit in the option `shutdown`",
+                    )?;
+                }
+                if exits.iter().any(|exit| exit.was_stopping && !exit.has_hung) {
                     f.write_str("\n  help: if the test expects this exit, call `exit_status()` after `stop()`")?;
                 }
                 Ok(())

@@ -7,5 +7,6 @@ pub mod nodes;
 pub mod palette;
 pub mod result;
 pub mod short_names;
+mod shortened;
 pub mod stacks;
 mod waits;

@@ -169,8 +169,9 @@ impl Report {
         let nodes = || last.nodes.all().map(|(node, _)| node);
         let is_foreign = |name: &str| nodes().any(|node| node.is_foreign && *node.id.name == *name);
         let mut all = Vec::new();
-        let cause = last.diagnosis().cause.unwrap_or_default();
-        for counted in cause.proofs.iter().chain(&cause.paths).chain(&cause.candidates) {
+        let Diagnosis { cause, bystanders, .. } = last.diagnosis();
+        let cause = cause.unwrap_or_default();
+        for counted in cause.proofs.iter().chain(&cause.paths).chain(&cause.candidates).chain(&bystanders) {
             let ours = counted
                 .finding
                 .locations()

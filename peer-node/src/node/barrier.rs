@@ -19,7 +19,7 @@ static WAITING: Mutex<Vec<(u64, AnswerFn)>> = Mutex::new(Vec::new());
 /// peers with `Peer::barrier`.
 ///
 /// # Errors
-/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the calling thread belongs to no test. The error
+/// See [`Barrier`]. In a test executable, the error is `is_noscope` if the scope of the calling thread has ended. The error
 /// is `is_bad_option` if `name` is empty or longer than 256 bytes.
 ///
 /// ```no_run

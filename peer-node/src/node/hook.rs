@@ -20,7 +20,7 @@ fn before_main(start: &os::Start) {
         if !has_tests && let Some(prepared) = erlang::prepare(&args, start) {
             *boot::PREPARED.lock() = Some(prepared);
         } else {
-            extension::get().before_main_of_origin(has_tests);
+            extension::get().before_main_of_origin(start, &args, has_tests);
         }
         return;
     };

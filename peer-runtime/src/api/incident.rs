@@ -11,7 +11,7 @@ use peer_report::facts::leak::Leak;
 
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{self, Concern, Context, Facts, Judgement, Printed};
+use crate::api::verdict::{self, Concern, Context, End, Facts, Judgement, Printed};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::Caveat;
 use crate::diag::foreign::crashes::{Kind, Report};
@@ -72,11 +72,19 @@ impl PrintedCrash {
 
 impl Incident {
     /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none. `is_late` says whether the end
-    /// of the scope may have caused the incident.
-    pub(super) fn verdict(&self, is_late: bool, context: Context, policy: Policy) -> Judgement {
+    /// of the scope may have caused the incident, and `follows_teardown` says the same about the test's guards.
+    pub(super) fn verdict(
+        &self,
+        (is_late, follows_teardown): (bool, bool),
+        context: Context,
+        policy: Policy,
+    ) -> Judgement {
         let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
-            Self::Exit(exit) => return exit.with_facts(Instant::now(), is_late, |end| judge(Facts::End(end))),
+            Self::Exit(exit) => {
+                return exit
+                    .with_facts(Instant::now(), is_late, |end| judge(Facts::End(End { follows_teardown, ..end })));
+            }
             Self::Printed(printed) => printed.facts(is_late).map(Facts::Printed),
             Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
@@ -112,6 +120,28 @@ pub struct Judged {
     pub(crate) is_in_check: bool,
     /// The strict test during which it happened, if the peer belongs to a group of that test.
     pub(crate) strict_test: Option<Arc<str>>,
+    pub dropped: Option<Dropped>,
+}
+
+/// What a test dropped just before a peer exited, which may be the reason for that exit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// The guard of this server.
+    Server(Arc<str>),
+    /// Its local variables, because it was returning.
+    Variables,
+}
+
+impl fmt::Display for Dropped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Server(node) => write!(f, "the test had just dropped `{node}`, which may be the reason"),
+            Self::Variables => f.write_str(
+                "it exited as the test returned, so the reason may be that the test dropped something that it needs, \
+                 such as a directory or a connection",
+            ),
+        }
+    }
 }
 
 impl Judged {
@@ -151,9 +181,13 @@ impl fmt::Display for Judged {
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
         }
+        if let Some(dropped @ Dropped::Server(_)) = &self.dropped {
+            return write!(f, "; {dropped}");
+        }
         f.write_str(match self.concern() {
             Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
             Some(Concern::InFinalStop) => "; this happened after the test had ended",
+            Some(Concern::InTeardown) => "; the test had dropped another server, which may be the reason",
             Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
             Some(Concern::Unlinked) => "; it is not linked to a test",
             Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",

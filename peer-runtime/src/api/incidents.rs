@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use self::scope_end::ScopeEnd;
 use crate::api::incident::{Incident, Judged, PrintedCrash};
+use crate::api::teardown::ServerDrop;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{self, Bond, Concern, Context, Facts, Judgement};
 use crate::api::warning::{Policy, Warning};
@@ -143,6 +144,33 @@ impl Incidents {
         self.list.lock().end.stops.push((since, others));
     }
 
+    /// Whether what `node` did at the time `at` may follow from the test's teardown.
+    pub fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
+        self.list.lock().end.is_in_teardown(node, at)
+    }
+
+    /// Records that a guard ends a server.
+    pub(crate) fn dropped(&self, server: &ServerDrop) {
+        self.list.lock().end.dropped(server);
+    }
+
+    /// Records that code of the test has returned, after the `teardown` that began with this drop.
+    pub(crate) fn returned(&self, teardown: Option<ServerDrop>) {
+        let end = &mut self.list.lock().end;
+        end.returned.get_or_insert_with(Instant::now);
+        end.teardowns.extend(teardown.map(|first| (first, Instant::now())));
+    }
+
+    /// Records that the init hook of a group has passed.
+    pub(crate) fn opened(&self) {
+        self.list.lock().end.is_of_group = true;
+    }
+
+    /// Records that `node` outlives the scope, so that no teardown excuses its crash.
+    pub(crate) fn spare(&self, node: &Arc<str>) {
+        self.list.lock().end.teardowns.iter_mut().for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
+    }
+
     /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.
     pub(crate) fn break_wait(&self, node: &str, text: String) {
         self.list.lock().end.break_wait(node, text);
@@ -234,13 +262,18 @@ impl List {
         let policy = self.end.policy_at(entry.added, self.policy).and(entry.policy).and(policy);
         let verdict = match entry.in_check {
             Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
-            None => entry.incident.verdict(self.end.explains(&entry.incident, entry.added), context, policy),
+            None => {
+                let ends =
+                    (self.end.explains(&entry.incident, entry.added), self.end.follows_teardown(&entry.incident));
+                entry.incident.verdict(ends, context, policy)
+            }
         };
         (verdict != Judgement::Asked).then(|| Judged {
             incident: entry.incident.clone(),
             verdict,
             is_in_check: entry.in_check.is_some(),
             strict_test: entry.strict_test.clone(),
+            dropped: self.end.dropped_before(&entry.incident),
         })
     }
 

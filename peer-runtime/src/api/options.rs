@@ -112,6 +112,8 @@ pub struct StartOptions {
     /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
     /// restarts.
     pub(crate) serial: u64,
+    /// Set if the thread that starts the peer may be working for another test.
+    pub(crate) loan: Option<super::loan::Loan>,
     /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
     /// takes the label out of the options.
     #[doc(hidden)]
@@ -407,7 +409,8 @@ impl StartOptions {
     }
 
     /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
-    /// their names. An existing file is never overwritten; if its content differs, the console shows a note. Needs
+    /// their names. For a peer on this machine, the copy also has the empty directories and the permissions of the
+    /// original. An existing file is never overwritten; if its content differs, the console shows a note. Needs
     /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
     /// ```

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use crate::api::ending::{Cause, Ending};
 use crate::api::observation::{Observation, Observations};
+use crate::api::options::Crashes;
 use crate::api::verdict::{self, Bond, Context, End, Facts, Judgement, Traits};
 use crate::api::warning::Policy;
 use crate::diag::explanation::{Explanation, explained};
@@ -26,7 +27,13 @@ pub struct UnexpectedExit {
 impl UnexpectedExit {
     /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
     pub(crate) fn with_facts<T>(&self, time: Instant, is_late: bool, decide: impl FnOnce(End<'_>) -> T) -> T {
-        decide(End { ending: &self.ending, peer: self.peer, is_late, observed: &self.observations.until(time) })
+        decide(End {
+            ending: &self.ending,
+            peer: self.peer,
+            is_late,
+            follows_teardown: false,
+            observed: &self.observations.until(time),
+        })
     }
 
     /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
@@ -56,8 +63,18 @@ impl UnexpectedExit {
         self.ending.cause() != Cause::Finished
     }
 
+    /// Whether the peer's own option `crashes` says to ignore its exits.
+    pub fn is_ignored(&self) -> bool {
+        self.peer.crashes == Some(Crashes::Ignore)
+    }
+
     pub fn was_stopping(&self) -> bool {
         matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
+    }
+
+    /// Whether the peer was killed because its stop took too long.
+    pub fn has_hung(&self) -> bool {
+        self.was_stopping() && self.ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some())
     }
 
     /// Describes the exit in one line, without the node name: `went down: exit status 3`.

@@ -31,6 +31,8 @@ pub(crate) struct End<'a> {
     pub(crate) peer: Traits,
     /// Whether the process began to exit after its scope had started to end.
     pub(crate) is_late: bool,
+    /// Whether the process began to exit after a guard had ended another server, as the test returned.
+    pub(crate) follows_teardown: bool,
     /// In the order of their first occurrence.
     pub(crate) observed: &'a [Observation],
 }
@@ -100,6 +102,8 @@ pub enum Concern {
     UnusualStop,
     /// All peers stop together at the end of a scope, so one may fail just because another one has gone.
     InFinalStop,
+    /// Guards end their servers one after the other, so one may fail just because another one has gone.
+    InTeardown,
     InFirstBoot,
     Unlinked,
     SeenOnlyAsError,
@@ -114,7 +118,7 @@ impl Concern {
     pub(crate) fn kind(self) -> Warning {
         match self {
             Self::UnreadExit => Warning::Exit,
-            Self::UnusualStop | Self::InFinalStop => Warning::Stop,
+            Self::UnusualStop | Self::InFinalStop | Self::InTeardown => Warning::Stop,
             Self::InFirstBoot | Self::Unlinked | Self::SeenOnlyAsError | Self::NotAsRequested | Self::Tolerated => {
                 Warning::Crash
             }
@@ -191,7 +195,7 @@ impl End<'_> {
         let (Ending { exit, is_announced, .. }, Traits { bond, is_tool, .. }) = (self.ending, self.peer);
         match self.ending.cause() {
             Cause::Requested => Judgement::Asked,
-            Cause::Finished if is_tool || self.is_late => Judgement::Asked,
+            Cause::Finished if is_tool || self.is_late || self.follows_teardown => Judgement::Asked,
             // The error of the start has told the test. A test may expect that error, but hardly a crash behind it.
             _ if bond == Bond::Starting => {
                 match *is_announced || matches!(exit, Reason::Killed(_)) || exit.shows_crash_signal() {
@@ -202,6 +206,7 @@ impl End<'_> {
             Cause::Finished => Judgement::Warns(Concern::UnreadExit),
             Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
             _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
+            _ if self.follows_teardown && !exit.is_trap() => Judgement::Warns(Concern::InTeardown),
             _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
             _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
             Cause::Crash | Cause::FailedStop => FAILS,

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use peer_base::util::setting;
+use serde::{Deserialize, Serialize};
 
 use crate::api::options::Crashes;
 use crate::diag::caveat::Doubt;
@@ -46,6 +47,8 @@ pub enum Warning {
     Exploration,
     /// A restart did not copy a changed file of the option `files`.
     Files,
+    /// The program of a peer is older than its sources. [`cargo_bin`](crate::cargo_bin) prevents that.
+    Outdated,
 }
 
 impl Warning {
@@ -71,6 +74,7 @@ impl Warning {
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
             FileNotCopied { .. } => Self::Files,
+            Outdated(_) => Self::Outdated,
         }
     }
 
@@ -100,9 +104,10 @@ impl fmt::Display for Warning {
 }
 
 /// What a test or a group has decided about its incidents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// Applies to the peers that have no option `crashes` of their own.
+    #[serde(with = "CrashesOnWire")]
     pub crashes: Crashes,
     /// Whether warnings fail the test.
     pub is_strict: bool,
@@ -110,6 +115,14 @@ pub struct Policy {
     pub forbids_leaks: bool,
     /// One bit for each allowed kind of warning.
     pub allowed: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Crashes")]
+enum CrashesOnWire {
+    Fail,
+    Report,
+    Ignore,
 }
 
 impl Default for Policy {
@@ -128,8 +141,14 @@ impl Policy {
         Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
     }
 
-    pub(crate) fn allows(self, kind: Warning) -> bool {
+    /// Whether this kind of warning is expected.
+    pub fn allows(self, kind: Warning) -> bool {
         self.allowed >> kind as u32 & 1 == 1
+    }
+
+    /// The part of a group's policy that the scopes inside it start with.
+    pub fn inherited(self) -> Self {
+        Self { is_strict: self.is_strict, allowed: self.allowed, ..Self::default() }
     }
 
     /// Combines two policies. What either one has set applies.

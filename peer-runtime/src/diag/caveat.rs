@@ -59,8 +59,10 @@ pub enum Doubt {
     /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
     /// copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
-    /// A node did not stop when asked, and was killed with SIGKILL.
-    Killed { node: String, why: Escalation },
+    /// The program of a peer is older than its sources, as this text says.
+    Outdated(String),
+    /// A node did not stop when asked, and was killed with SIGKILL. `place` says where it hung.
+    Killed { node: String, why: Escalation, place: Option<String> },
     /// The origin could not find out whether a node was crashing, for the reason `why`.
     NotInspected { node: String, why: &'static str },
     /// A wait ended with an answer that may mean "not yet".
@@ -106,7 +108,7 @@ impl fmt::Display for Doubt {
                 "a history has operations that were never checked; call `history.check().await?` after \
                     the last operation",
             ),
-            Self::InHistory(doubt) => f.write_str(doubt),
+            Self::InHistory(doubt) | Self::Outdated(doubt) => f.write_str(doubt),
             Self::SilentClient { client, what, last } => {
                 write!(f, "client {client} {what}")?;
                 last.iter().try_for_each(|last| write!(f, "; its last error: {last}"))
@@ -190,7 +192,10 @@ impl fmt::Display for Doubt {
                      write the file into the node's `priv_dir()`"
                 )
             }
-            Self::Killed { node, why } => write!(f, "`{node}` {why}, and was killed with SIGKILL"),
+            Self::Killed { node, why, place } => {
+                write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
+                place.iter().try_for_each(|place| write!(f, "; it hung: {place}"))
+            }
             Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),
             Self::UnclearAnswer { wait, answer } => write!(f, "{wait} accepted {answer}"),
         }

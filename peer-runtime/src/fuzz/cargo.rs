@@ -1,4 +1,4 @@
-//! Fuzzes the readers of `cargo metadata` and of cargo's fingerprints.
+//! Fuzzes the readers of `cargo metadata`, of cargo's fingerprints and of its build messages.
 
 use crate::util::cargo::test_target::{features, of_metadata};
 
@@ -6,7 +6,7 @@ use crate::util::cargo::test_target::{features, of_metadata};
 pub fn cargo(input: &[u8]) -> bool {
     let read = [of_metadata(input, "kv", "kv", Some(&"src/lib.rs".into())), features(input)];
     assert!(read.iter().flatten().all(|flags| flags.first().is_none_or(|flag| flag.starts_with("--"))));
-    read.iter().any(Option::is_some)
+    read.iter().any(Option::is_some) || crate::util::cargo::executable_in(&String::from_utf8_lossy(input)).is_some()
 }
 
 #[cfg(test)]
@@ -15,5 +15,5 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         br#"{"packages":[{"name":"kv","targets":[{"kind":["bin"],"name":"kv","src_path":"/kv/src/main.rs"}]}]}"#;
     let fingerprint =
         br#"{"rustc":7,"features":"[\"a\"]","declared_features":"[\"a\", \"default\"]","deps":[[1,"b"]]}"#;
-    vec![metadata.into(), fingerprint.into()]
+    vec![metadata.into(), fingerprint.into(), br#"{"reason":"compiler-artifact","executable":"/kv/a\"b"}"#.into()]
 }

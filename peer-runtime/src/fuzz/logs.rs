@@ -1,21 +1,25 @@
 //! Fuzzes the parsers of other programs' output: log lines, and the final output of a process.
 
 use peer_base::diag::reason::Reason;
-use peer_report::foreign::log_lines::{error_message, is_error, pattern};
+use peer_report::foreign::log_lines::{Level, Logged, pattern, without_time};
+use peer_report::foreign::{backtraces, log_groups};
 
 use crate::diag::foreign::last_words::LastWords;
 
-/// Checks that only error lines yield a message, that the message is never empty, and that appending a number does not
-/// change its pattern.
+/// Checks that the message of an error or a warning is never empty, and that appending a number does not change its
+/// pattern. Also checks that grouping loses no line, and that cutting a backtrace adds none.
 pub fn logs(input: &[u8]) -> bool {
     let text = String::from_utf8_lossy(input);
     let lines: Vec<&str> = text.lines().collect();
     for reason in [Reason::Exited(1), Reason::Exited(101), Reason::Killed(6)] {
         assert!(LastWords::find(&text, &reason).is_none_or(|words| !words.to_string().contains('\n')));
     }
+    assert_eq!(log_groups::sort(lines.iter().copied()).len(), lines.len());
+    assert!(backtraces::cut(&text).lines().count() <= lines.len());
     let has_message = |line: &&&str| {
-        let Some(message) = error_message(line) else { return false };
-        assert!(is_error(line) && !message.is_empty(), "{line:?}");
+        assert!(line.ends_with(without_time(line)));
+        let Logged { level: Level::Error | Level::Warning, message, .. } = Logged::of(line) else { return false };
+        assert!(!message.is_empty(), "{line:?}");
         assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));
         true
     };
@@ -28,7 +32,8 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
 }
 
 #[cfg(test)]
-const SEEDS: [&[u8]; 7] = [
+const SEEDS: [&[u8]; 8] = [
+    b"Error: no log\n\nCaused by:\n    0: denied\n\nStack backtrace:\n   0: kv::open\n  at ./src/kv.rs:8:5",
     b"\x1b[2m2026-12-26T13:20:20.1Z\x1b[0m \x1b[31mERROR\x1b[0m kv: no quorum\n[2026-12-26T13:20:20Z ERROR kv] no leader",
     br#"{"level":"warn","msg":"cannot \"accept\"","error":"too many open files"}"#,
     br#"time=2026-12-26T13:20:20Z level=error msg="no quorum" err=EOF"#,

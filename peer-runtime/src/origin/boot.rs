@@ -45,6 +45,7 @@ use crate::process::host::{self, HostConnection, HostLease};
 use crate::process::launch;
 use crate::protocol::link::tcp::Listener;
 use crate::protocol::wire::first_edition;
+use crate::util::cargo;
 
 /// A `'static` future that starts a peer when it is first polled. If the future is dropped before it completes, the
 /// peer is killed.
@@ -252,6 +253,9 @@ pub(super) async fn begin(
         if let Some(path) = outdated.filter(|_| is_restart) {
             peer.incidents().raise(Doubt::FileNotCopied { node: id.name.to_string(), path });
         }
+    }
+    if let Some(outdated) = cargo::outdated(&peer.identity.command_line).filter(|_| !is_restart) {
+        peer.incidents().raise(Doubt::Outdated(outdated));
     }
     let (waiter, result) = match &options.wait_boot {
         WaitBoot::For(timeout) => {

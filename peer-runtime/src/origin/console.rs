@@ -2,6 +2,7 @@
 //! the text to the peer's owner.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
@@ -33,6 +34,7 @@ pub(super) struct Console {
     number: u64,
     end: Mutex<End>,
     pub(super) announcements: Mutex<Announcements>,
+    has_printed_crash: AtomicBool,
     /// Notified when more output arrives, and when the peer is down.
     pub(super) printed: Notify,
     /// The reader for [`Peer::next_line`](crate::Peer::next_line). It remembers which lines have already been consumed.
@@ -61,8 +63,20 @@ impl Console {
         let (start, number) = journal.lock().begin_process();
         let end = Mutex::new(End { position: start, splitter: Splitter::default(), marks: [start; 2], behind_mark: 0 });
         let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
-        let announcements = Mutex::new(announcements);
-        Self { name, owner, since, journal, start, number, end, announcements, printed: Notify::new(), taken }
+        let (announcements, has_printed_crash) = (Mutex::new(announcements), AtomicBool::new(false));
+        Self {
+            name,
+            owner,
+            since,
+            journal,
+            start,
+            number,
+            end,
+            announcements,
+            has_printed_crash,
+            printed: Notify::new(),
+            taken,
+        }
     }
 
     pub(super) fn print(&self, source: Source, bytes: &[u8]) {
@@ -84,6 +98,10 @@ impl Console {
 
     fn find_crashes(&self, source: Source, bytes: &[u8]) {
         let Some(begun) = self.announcements.lock().read(source, bytes) else { return };
+        // The report counts the replies after a panic. A reading at each of many panics would slow the I/O thread.
+        if !begun.is_empty() && !self.has_printed_crash.swap(true, Ordering::Relaxed) {
+            peer_inspect::count_replies();
+        }
         begun.into_iter().for_each(|printed| self.owner.incidents().add(Incident::Printed(printed)));
         self.owner.incidents().notify();
     }

@@ -30,6 +30,7 @@ use super::state_machine::{Action, Event, Request, Rules, StateMachine};
 use super::{condition, down, erlang, leaks, post_mortem, stopping};
 use crate::api::ending::{self, Cause, Ending};
 use crate::api::options::{Exec, Shutdown, Signal};
+use crate::diag::caveat::Escalation;
 use crate::diag::state::PeerState;
 use crate::process::client::Spawned;
 use crate::protocol::link::tcp::Listener;
@@ -246,6 +247,9 @@ impl Control {
             };
             has_failed |= matches!(event, Event::Failed(_));
             for action in machine.handle(event) {
+                if matches!(action, Action::ReportEscalation(Escalation::Overdue(_))) {
+                    post_mortem::find_hung_stop(&peer).await;
+                }
                 if let Some(end) = self.perform(action, waits) {
                     return end;
                 }

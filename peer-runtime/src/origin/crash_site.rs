@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::location::Location;
+use peer_base::diag::place;
+use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::Deadline;
@@ -15,12 +17,17 @@ use crate::diag::explanation::Explanation;
 use crate::diag::foreign::last_words::LastWords;
 use crate::os::crash_notice::CrashNotice;
 
+/// How many threads and tasks the explanation of a hung stop names.
+const HUNG: usize = 4;
+
 /// The source location at which a node crashed, as far as the origin could determine it.
 #[derive(Default)]
 pub(super) struct CrashSite {
     site: Mutex<Site>,
     /// When the node announced a crash. A node announces at most one crash, and may survive it.
     announced: OnceLock<Instant>,
+    /// The threads and tasks of a node that did not stop in time, just before it was killed.
+    pub(super) hung: OnceLock<NodeStacks>,
 }
 
 #[derive(Default)]
@@ -93,10 +100,10 @@ impl CrashSite {
     /// Combines the crash location with `said`, the part of the node's last output that explains its exit.
     pub(super) fn explain(&self, said: Option<LastWords>) -> Option<Explanation> {
         let said = match &said {
-            // The location of a panic is more informative than the location of the exit that follows the panic.
-            Some(panic @ LastWords::Panic { location, .. }) => {
+            // The location of a panic or an error is more informative than the location of the exit that follows it.
+            Some(words @ (LastWords::Panic { location, .. } | LastWords::Error { location, .. })) => {
                 return Some(Explanation {
-                    text: panic.to_string(),
+                    text: words.to_string(),
                     location: Some(location.clone()),
                     is_crash_site: false,
                 });
@@ -117,6 +124,16 @@ impl CrashSite {
             (said, place) => said.or(place)?.to_owned(),
         };
         Some(Explanation { text, location, is_crash_site: said.is_none() && matches!(*site, Site::Known(_)) })
+    }
+
+    /// Says where the node was when its stop hung.
+    pub(super) fn explain_hang(&self) -> Option<Explanation> {
+        let places = self.hung.get()?.stacks.iter().filter_map(|it| Some((it, place::trace(&it.frames)?)));
+        let (places, locations): (Vec<_>, Vec<_>) = places
+            .take(HUNG)
+            .map(|(it, trace)| (format!("a {} was {}", it.kind, trace.place()), trace.location().cloned()))
+            .unzip();
+        Some(Explanation { location: locations.first()?.clone(), ..Explanation::without_location(places.join("; ")) })
     }
 
     /// Returns the details that a crash dump shows in addition to the crash location, and the source locations in them.

@@ -16,6 +16,7 @@ use crate::diag::state::PeerState;
 
 mod bundle;
 mod questions;
+mod standing;
 
 /// Number of output lines in the description of a peer.
 const LINES: usize = 20;
@@ -132,6 +133,8 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),
         is_running: *state == PeerState::Running,
+        has_started: peer.life.ready_at.get().is_some(),
+        has_hung: peer.crash_site.hung.get().is_some(),
         crash,
         crash_location,
         crash_frames,

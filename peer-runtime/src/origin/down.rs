@@ -1,7 +1,7 @@
 //! Reports the exit of a process to its scope, its handles, and its calls in flight.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::display;
@@ -12,12 +12,15 @@ use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::ending::{Cause, Ending};
 use crate::api::incident::Incident;
-use crate::api::options::{PeerDown, Shutdown};
+use crate::api::options::{PeerDown, ReadyCondition, Shutdown};
 use crate::api::owner::PeerEvent;
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::verdict::{Bond, Traits};
 use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
+
+/// An exit within this time of the readiness probe may follow from that probe.
+const AFTER_PROBE: Duration = Duration::from_millis(250);
 
 /// Returns how the end of the peer reaches its scope. `is_starting` is true if the caller that started the peer learns
 /// of the end as a failed start.
@@ -73,9 +76,13 @@ pub(super) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
 fn record(peer: &Incarnation, ending: &Ending, at: Instant, bond: Bond) -> UnexpectedExit {
     let explanation = match ending.requests.stop.as_ref().and_then(|stop| stop.exceeded) {
         Some(limit) if ending.cause() == Cause::FailedStop => {
-            Some(Explanation::without_location(format!("it took longer than {}", display(limit))))
+            let (text, hang) = (format!("it hung for {}", display(limit)), peer.crash_site.explain_hang());
+            Some(hang.map_or_else(
+                || Explanation::without_location(&text),
+                |it| Explanation { text: format!("{text}: {}", it.text), ..it },
+            ))
         }
-        _ => peer.explanation(&ending.exit),
+        _ => peer.explanation(&ending.exit).or_else(|| used_up(peer, ending, at)),
     };
     UnexpectedExit {
         node: peer.identity.name.to_string(),
@@ -85,4 +92,17 @@ fn record(peer: &Incarnation, ending: &Ending, at: Instant, bond: Bond) -> Unexp
         peer: Traits { bond, is_tool: peer.identity.kind == PeerKind::Tool, crashes: peer.identity.options.crashes },
         observations: Arc::clone(&peer.life.observations),
     }
+}
+
+/// Explains the exit of a server that finished just after its readiness probe had connected.
+fn used_up(peer: &Incarnation, ending: &Ending, at: Instant) -> Option<Explanation> {
+    let probe = match peer.identity.options.ready.as_ref()?.0 {
+        ReadyCondition::Tcp(_) => "Ready::Tcp",
+        ReadyCondition::Unix(_) => "Ready::Unix",
+        ReadyCondition::Http(..) => "Ready::Http",
+        _ => return None,
+    };
+    let text = format!("if it serves only one connection, `{probe}` has used that up; write `Ready::Line` instead");
+    let follows_probe = at < *peer.life.ready_at.get()? + AFTER_PROBE;
+    (follows_probe && ending.cause() == Cause::Finished).then(|| Explanation::without_location(text))
 }

@@ -47,6 +47,9 @@ pub trait Adopter: Owner {
     /// Like [`make_dir`](Self::make_dir), but returns a path that is short enough to hold a Unix socket.
     fn make_short_dir(&self, name: &str) -> Result<PathBuf, Error>;
 
+    /// Runs on the thread that asks for the end of `peer`, before that request is sent.
+    fn before_end(&self, peer: &Arc<Incarnation>);
+
     /// Registers `peer` with this owner, unless it is already registered. Fails if the scope has ended.
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
 }

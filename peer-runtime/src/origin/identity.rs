@@ -39,6 +39,14 @@ pub struct Identity {
 }
 
 impl Identity {
+    pub(crate) fn loan(&self) -> Option<crate::api::loan::Loan> {
+        self.options.loan.clone()
+    }
+
+    pub(crate) fn is_tool(&self) -> bool {
+        self.kind == PeerKind::Tool
+    }
+
     pub(crate) fn id(&self) -> NodeId {
         NodeId { name: Arc::clone(&self.name), label: self.label.clone() }
     }

@@ -41,7 +41,7 @@ impl Tail {
         self.push(bytes);
     }
 
-    pub(super) fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let (a, b) = self.bytes.as_slices();
         String::from_utf8_lossy(&[a, b].concat()).into_owned()
     }

@@ -26,6 +26,8 @@ pub struct Life {
     gone: watch::Sender<bool>,
     /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen to be healthy.
     pub(super) ending_since: Mutex<Option<Instant>>,
+    /// When the process became ready.
+    pub(super) ready_at: OnceLock<Instant>,
     /// How the process ended. Set before the state becomes `Down`.
     pub(super) ending: OnceLock<Ending>,
     /// Set if the process exited without being asked to, or if a requested stop failed.
@@ -55,6 +57,7 @@ impl Life {
                 orders,
                 gone: watch::channel(false).0,
                 ending_since,
+                ready_at: OnceLock::new(),
                 ending,
                 unexpected,
                 observations,
@@ -88,6 +91,9 @@ impl Life {
 
     /// Publishes a new state to the handles. Only the control task calls this.
     pub(super) fn publish(&self, state: PeerState, is_kept: bool) {
+        if state == PeerState::Running {
+            self.ready_at.get_or_init(Instant::now);
+        }
         let mut status = self.status.lock();
         (status.state, status.is_kept) = (state, is_kept);
     }

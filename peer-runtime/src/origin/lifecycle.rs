@@ -32,7 +32,7 @@ impl Peer {
     /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the
     /// test, even if the test ignores this error.
     pub fn stop(&self) -> Stop {
-        let current = self.current();
+        let current = self.to_be_ended();
         Stop(Box::pin(async move {
             current.observe(Observation::Attempt);
             let done = current.life.request_stop(Request::Stop(Reason::Stopped));
@@ -89,7 +89,7 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
-        let current = self.current();
+        let current = self.to_be_ended();
         async move {
             current.observe(Observation::Attempt);
             check_alive(&current, "kill", true)?;
@@ -161,7 +161,8 @@ impl Peer {
     /// # Ok(()) }
     /// ```
     pub fn signal(&self, signal: Signal) -> Result<(), Error> {
-        let current = self.current();
+        let ends = matches!(signal, Signal::Int | Signal::Quit | Signal::Term | Signal::Kill);
+        let current = if ends { self.to_be_ended() } else { self.current() };
         current.observe(Observation::Attempt);
         check_alive(&current, "signal", true)?;
         address::check_here(&current, "signal")?;
@@ -210,6 +211,13 @@ impl Peer {
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
     pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
         change(self.current(), false)
+    }
+
+    /// Returns the current process, after its scope has learned that the caller will end it.
+    fn to_be_ended(&self) -> Arc<Incarnation> {
+        let current = self.current();
+        self.handle.launch_spec().owner.before_end(&current);
+        current
     }
 }
 

@@ -64,6 +64,7 @@ pub(super) async fn copy(
     directory: Option<&Path>,
 ) -> Result<Option<Kept>, Error> {
     let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
+    let is_first = copied.lock().options.strong_count() == 0;
     let files = {
         let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
         if !copied.host.ptr_eq(&host) {
@@ -81,8 +82,12 @@ pub(super) async fn copy(
         }
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
+            // A restart does not bring back the directories that the peer has removed.
+            let sources = if is_first { options.files.clone() } else { Vec::new() };
+            let copy =
+                move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
             // Copy off the I/O thread, because the files may be large.
-            let placed = tokio::task::spawn_blocking(move || files::copy(&files, &directory)).await;
+            let placed = tokio::task::spawn_blocking(copy).await;
             placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?
         }
     };
@@ -90,7 +95,8 @@ pub(super) async fn copy(
     copied.options = Arc::downgrade(options);
     let mut outdated = None;
     for (file, placed) in files.iter().zip(&placed) {
-        let is_new = copied.paths.insert(file.to.clone(), source(file)).is_none_or(|before| before != source(file));
+        let now = source(file);
+        let is_new = copied.paths.insert(file.to.clone(), now.clone()).is_none_or(|before| before != now);
         if is_new && *placed != Placed::Equal {
             outdated.get_or_insert_with(|| file.to.clone());
         }

@@ -1,12 +1,15 @@
 //! Finds out why a peer exited, in more detail than its exit status gives.
 
+use std::time::Instant;
+
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, NAMES};
 use peer_inspect as stacks;
 
+use super::address;
 use super::incarnation::Incarnation;
-use super::kind::PeerKind;
+use super::kind::{Dialect, PeerKind};
 use crate::api::ending::{Cause, Ending, KILLED};
 use crate::api::options::Exec;
 
@@ -50,5 +53,25 @@ pub(super) async fn find_hang(peer: &Incarnation) {
     let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
     if let Some(Ok(Some(place))) = io_thread::within(Deadline::after(NAMES), place).await {
         peer.crash_site.set_explanation(&format!("its main thread was {place}"));
+    }
+}
+
+/// Records the threads and tasks of a Rust process whose stop has timed out. Call this just before it is killed.
+pub(super) async fn find_hung_stop(peer: &Incarnation) {
+    let is_rust = peer.identity.kind.dialect() == Some(Dialect::Rust) || peer.process.is_traced();
+    let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else { return };
+    let nodes = vec![(peer.identity.id(), Some(pid))];
+    let look = async {
+        // The time for the stop is over, so the process must not go on while it is read.
+        peer.process.pause().await.ok()?;
+        let sampled = move || {
+            let all = stacks::Stacks::of(nodes, |_| None);
+            all.inspect(None, Instant::now(), true, &stacks::Functions { remote: Vec::new(), in_flight: Vec::new() });
+            all.nodes().pop()
+        };
+        tokio::task::spawn_blocking(sampled).await.ok()?
+    };
+    if let Some(Some(node)) = io_thread::within(Deadline::after(NAMES), look).await {
+        peer.crash_site.hung.get_or_init(|| node);
     }
 }

@@ -32,8 +32,8 @@ pub(super) async fn first(
     // Store the absolute path, so that it stays the same if the origin changes its working directory.
     given.current_dir.clone_from(&options.current_dir);
     let location = Location::of(&options);
-    // Remove the label, so that another peer started with a clone of these options does not inherit it.
-    given.label = None;
+    // Another peer that is started with a clone of these options must not inherit these two.
+    (given.label, given.loan) = (None, None);
     let id = owner.names().of(&name, location.as_ref(), options.label.take());
     if let Some(label) = &id.label {
         owner.event(&id.name, PeerEvent::Labelled(label));
@@ -67,8 +67,8 @@ pub(super) async fn first(
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
 pub(super) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
     let given = changed_options::inherit(given, old)?;
-    let StartOptions { name, on, network, serial, current_dir, .. } = StartOptions::clone(&old.options);
-    let mut options = StartOptions { name, on, network, serial, ..given.clone() };
+    let StartOptions { name, on, network, serial, loan, current_dir, .. } = StartOptions::clone(&old.options);
+    let mut options = StartOptions { name, on, network, serial, loan, ..given.clone() };
     options.imply();
     if options.endpoint().is_some() {
         old.owner.place(&mut options)?;

@@ -39,6 +39,7 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     // An ending scope has done this for all its peers, before it stopped the first one.
     if *why != Reason::ScopeEnded {
         condition::come_to_rest(&[peer]).await;
+        peer.history.add_stop();
     }
     peer.record_end_request();
     let by_signal = |signal: Signal| {
@@ -61,7 +62,8 @@ pub(super) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
 /// Reports that a stop had to be escalated to SIGKILL.
 pub(super) fn report_escalation(peer: &Incarnation, why: Escalation) {
     peer.console.note(&format!("{why}: killed"));
-    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why });
+    let place = peer.crash_site.explain_hang().map(|hang| hang.text);
+    peer.incidents().raise(Doubt::Killed { node: peer.identity.name.to_string(), why, place });
 }
 
 #[cfg(test)]

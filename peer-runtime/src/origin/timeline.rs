@@ -1,4 +1,4 @@
-//! The history of a peer's activities, such as calls and barriers. Only the HTML page of a failed test shows the
+//! The history of a peer's activities, such as calls and barriers. Only the report of a failed test shows the
 //! history, so a passing test formats none of it.
 
 use std::collections::VecDeque;
@@ -20,6 +20,8 @@ pub(super) struct History {
     newest: Mutex<VecDeque<Done>>,
     /// The lifetimes of the peer's earlier processes that crashed.
     crashed: Mutex<Vec<Range<Instant>>>,
+    /// When the test asked the peer to stop.
+    pub(super) stops: Mutex<Vec<Instant>>,
     /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may be running a function
     /// that no caller waits for.
     pub(super) has_cast: AtomicBool,
@@ -53,10 +55,16 @@ impl History {
         all.push_back(Done { kind, name, since, took });
     }
 
+    pub(super) fn add_stop(&self) {
+        self.stops.lock().push(Instant::now());
+    }
+
     /// Prepends `old`, the history of the process that a restart has replaced. `life` is the time span during which
     /// that process ran.
     pub(super) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
         *self.crashed.lock() = old.crashed.lock().iter().cloned().chain(has_crashed.then_some(life)).collect();
+        let stops = old.stops.lock().clone();
+        self.stops.lock().splice(0..0, stops[stops.len().saturating_sub(KEPT)..].iter().copied());
         let mut old = old.all();
         if let Some(end) = old.iter_mut().rfind(|activity| has_crashed && matches!(activity.kind, ActivityKind::End)) {
             end.kind = ActivityKind::Crash;

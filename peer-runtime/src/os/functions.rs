@@ -10,14 +10,14 @@ mod macho;
 mod macos;
 
 #[cfg(target_os = "linux")]
-pub use elf::Functions;
+pub use elf::{Functions, name_contains};
 #[cfg(target_os = "macos")]
-pub use macos::Functions;
+pub use macos::{Functions, name_contains};
 
 // The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
     fn _Unwind_Backtrace(visit: unsafe extern "C" fn(*mut c_void, *mut c_void) -> c_int, data: *mut c_void) -> c_int;
-    fn _Unwind_GetIP(frame: *mut c_void) -> usize;
+    fn _Unwind_GetRegionStart(frame: *mut c_void) -> usize;
 }
 
 /// Whether the executable has the symbols of its private functions, which `strip = true` removes.
@@ -25,14 +25,14 @@ pub fn has_symbols() -> bool {
     Functions::named(&["2os9functions7callers"]).exist()
 }
 
-/// The return addresses of the calling thread, innermost first. Reads no debug information.
+/// The addresses of the functions on the stack of the calling thread, innermost first. Reads no debug information.
 // It is never inlined, because `has_symbols` looks for its symbol.
 #[inline(never)]
 pub fn callers() -> Vec<usize> {
     unsafe extern "C" fn visit(frame: *mut c_void, found: *mut c_void) -> c_int {
         // SAFETY: the unwinder passes a valid frame, and `found` is the pointer to the vector that `callers` passed to
         // the unwinder.
-        unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetIP(frame)) };
+        unsafe { (*found.cast::<Vec<usize>>()).push(_Unwind_GetRegionStart(frame)) };
         0
     }
     let mut found = Vec::<usize>::new();
@@ -47,5 +47,20 @@ mod tests {
     fn this_executable_has_symbols() {
         // The call keeps the linker from removing the function that `has_symbols` looks for.
         assert!(!super::callers().is_empty() && super::has_symbols());
+    }
+
+    #[test]
+    fn the_callers_show_a_drop() {
+        use peer_base::diag::libraries::language::DROPS;
+        struct Guard<'a>(&'a mut bool);
+        impl Drop for Guard<'_> {
+            #[inline(never)]
+            fn drop(&mut self) {
+                *self.0 = super::name_contains(&super::callers(), DROPS);
+            }
+        }
+        let mut is_in_drop = false;
+        drop(Guard(&mut is_in_drop));
+        assert!(is_in_drop && !super::name_contains(&super::callers(), DROPS));
     }
 }

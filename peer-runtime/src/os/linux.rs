@@ -3,6 +3,7 @@
 mod files;
 #[cfg(hosts)]
 mod libraries;
+mod libtest;
 mod limits;
 mod locks;
 mod machine;
@@ -17,11 +18,12 @@ pub(crate) use files::OPEN_TO_ENTER;
 pub use files::written_files;
 #[cfg(hosts)]
 pub(crate) use libraries::libraries;
+pub use libtest::{observe_tests, observes_errors};
 pub use limits::read_limits;
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;
 pub(crate) use machine::{available_memory, awaits_crash_signal, is_dumping_core, out_of_memory_kills};
-pub use parent::stderr_of_parent;
+pub use parent::{stderr_of, stderr_of_parent};
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};
 pub(crate) use ports::{ephemeral_ports, is_listed_for_udp, reserved_ports};

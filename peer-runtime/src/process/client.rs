@@ -23,7 +23,7 @@ pub use handle::Process;
 #[cfg(hosts)]
 pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
-pub use keeper::{end_keeper, interrupted, run_by, runner};
+pub use keeper::{end_keeper, end_with_runner, interrupted, run_by, runner};
 use peer_inspect::Tracing;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace;

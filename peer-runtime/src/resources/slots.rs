@@ -21,7 +21,8 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts;
 
-use crate::os::{self, secure_dir};
+use super::user_dir;
+use crate::os;
 
 mod budget;
 mod lock;
@@ -73,24 +74,13 @@ impl fmt::Display for Wait {
 }
 
 impl Slots {
-    /// Uses the first `budget` slots in `$XDG_RUNTIME_DIR/peer`, or in `/tmp/peer-<uid>` if there is no such directory.
-    /// It does not use `TMPDIR`, because all runs must find the same directory.
+    /// Uses the first `budget` slots in the user's directory.
     fn of_user(budget: u32) -> io::Result<Self> {
-        let session = std::env::var_os("XDG_RUNTIME_DIR").map(PathBuf::from);
-        let session = session.filter(|path| path.is_absolute() && path.is_dir());
-        let user = rustix::process::geteuid().as_raw();
-        let directory = session.map_or_else(|| format!("/tmp/peer-{user}").into(), |session| session.join("peer"));
-        Self::open(&directory, budget)
+        Self::open(&user_dir::path(), budget)
     }
 
-    /// Opens or creates the directory. It must be private: another user who can write there could block all tests.
     fn open(directory: &Path, budget: u32) -> io::Result<Self> {
-        secure_dir::create_or_open(directory).map_err(|error| {
-            let path = directory.display();
-            io::Error::other(format!(
-                "`{path}` must be a directory of this user with mode 700: set XDG_RUNTIME_DIR to another directory ({error})"
-            ))
-        })?;
+        user_dir::open(directory)?;
         let files = (0..MOST).map(|number| directory.join(format!("slot-{number}"))).collect();
         Ok(Self { turn: directory.join("turn"), files, budget: usize::try_from(budget.clamp(1, MOST)).unwrap_or(1) })
     }

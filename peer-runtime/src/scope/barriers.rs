@@ -10,6 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::api::barrier::{Arrival, BarrierOutcome, Broken, Members, Who};
 use peer_node::diag::error::Break;
+use peer_report::cause::evidence::MissedBarrier;
 
 use super::peers::Peers;
 use crate::origin::{Incarnation, Snapshot};
@@ -31,6 +32,8 @@ pub struct Barriers {
     peers: Arc<Peers>,
     table: Mutex<Table>,
     participants: Mutex<Participants>,
+    /// The last time-out of each barrier that has had one.
+    missed: Mutex<Vec<MissedBarrier>>,
 }
 
 /// The participants that a barrier waits for, unless it counts arrivals with `parties`.
@@ -54,7 +57,8 @@ pub(super) struct Caller {
 impl Barriers {
     pub(super) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
         let participants = Mutex::new(Participants::NodesAndOrigin);
-        let barriers = Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants });
+        let barriers =
+            Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants, missed: Mutex::default() });
         let mut all = OPEN.lock();
         all.retain(|barriers| barriers.strong_count() > 0);
         all.push(Arc::downgrade(&barriers));
@@ -157,6 +161,17 @@ impl Barriers {
         let waits = table.waits(|_| true);
         drop(table);
         let nodes: Vec<Snapshot> = self.nodes().iter().map(Snapshot::of).collect();
+        let mut missing: Vec<_> =
+            nodes.iter().filter(|node| !meeting.has_node(node.name())).map(Snapshot::id).collect();
+        // If not all of them were needed, it is unknown which ones were meant to arrive.
+        if matches!(meeting.members, Members::Count(parties) if meeting.waiting.len() + missing.len() > parties as usize)
+        {
+            missing.clear();
+        }
+        let mut missed = self.missed.lock();
+        missed.retain(|earlier| earlier.name != name);
+        missed.push(MissedBarrier { name: name.to_owned(), missing });
+        drop(missed);
         let whose = meeting.waiting.iter().find(|one| one.id == id && one.who == *who);
         let whose = whose.map_or("a participant", |one| one.label.as_str());
         let origin = self.waits_for_origin().then(|| self.origin_label());
@@ -219,6 +234,11 @@ impl Barriers {
         let meetings = table.take_concerned(name);
         drop(table);
         break_all(meetings, &broken);
+    }
+
+    /// Returns the barriers that have timed out.
+    pub fn missed(&self) -> Vec<MissedBarrier> {
+        self.missed.lock().clone()
     }
 
     /// Returns the barriers at which `node` is waiting, each with the time waited so far.

@@ -1,11 +1,14 @@
 //! The one function that ends a scope and judges its incidents, whoever owns the scope.
 
 use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Instant;
 
 use peer_base::util::{io_thread, threads};
 use peer_node::diag::error::Error;
 
 use super::handle::Scope;
+use super::handle::ending::unless_too_late;
 use super::{root, survivors};
 use crate::api::incident::Judged;
 use crate::api::options::Crashes;
@@ -45,13 +48,16 @@ impl Scope {
     /// Ends the scope, and returns each incident that the test did not ask for. It blocks the calling thread.
     pub fn conclude(&self, occasion: Occasion<'_>) -> Conclusion {
         let mut conclusion = Conclusion::default();
-        let Occasion::OwnerEnded { why, too_late } = occasion else {
+        let Occasion::OwnerEnded { why, mut too_late } = occasion else {
             match occasion {
                 Occasion::RunEnded => io_thread::handle().block_on(self.stop_survivors()),
                 _ => io_thread::handle().block_on(self.finish_crashes()),
             }
             return Conclusion { incidents: self.incidents().settle(|_| false), ..conclusion };
         };
+        self.end_teardown();
+        let on_loan =
+            io_thread::handle().block_on(unless_too_late(&mut too_late, self.spare_loans())).unwrap_or_default();
         match self.network().report(false) {
             Ok(report) => report.doubts.into_iter().for_each(|doubt| drop(self.incidents().raise(doubt))),
             Err(error) => conclusion.lost_network = Some(error),
@@ -63,24 +69,30 @@ impl Scope {
         }
         // Another test may still read the end of a peer that outlives this scope, or allow its warning.
         let needed = self.needed_peers();
-        let is_of_needed = |it: &Judged| needed.iter().any(|name| Some(&**name) == it.incident.node());
-        conclusion.incidents = self.incidents().settle(|it| it.verdict != Judgement::Fails(None) && is_of_needed(it));
+        let is_of = |names: &[Arc<str>], it: &Judged| names.iter().any(|name| Some(&**name) == it.incident.node());
+        // The crash of a peer on loan may be that of another test, so it fails the run instead of this test.
+        let waits = |it: &Judged| is_of(&on_loan, it) || it.verdict != Judgement::Fails(None) && is_of(&needed, it);
+        conclusion.incidents = self.incidents().settle(waits);
         self.incidents().hand_over(root().incidents().policy());
         conclusion
+    }
+
+    /// Applies the policy of `test`, which began at `since`, to what the peers of this group have done meanwhile.
+    pub fn adopt_policy(&self, test: &str, since: Instant, policy: Policy) {
+        let crashes = if policy.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
+        self.incidents().share(test, since, Policy { crashes, forbids_leaks: false, ..policy });
     }
 
     /// Applies what the test has decided also to what the peers that it shares did meanwhile.
     fn share_policy(&self) {
         let own = self.incidents().policy();
-        if own != Policy::default() {
-            // The shared peers may have printed a report that has not been read yet.
-            threads::block_on(io_thread::run(io_thread::arrived()));
+        if own == Policy::default() {
+            return;
         }
+        // The shared peers may have printed a report that has not been read yet.
+        threads::block_on(io_thread::run(io_thread::arrived()));
+        self.outer().iter().for_each(|group| group.adopt_policy(self.name(), self.since(), own));
         let allowed = Policy { allowed: own.allowed, ..Policy::default() };
-        let crashes = if own.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
-        for group in self.outer() {
-            group.incidents().share(self.name(), self.since(), Policy { crashes, is_strict: own.is_strict, ..allowed });
-        }
         // The test may have nothing to do with these peers, so it must neither hide their crashes nor make them strict.
         for other in survivors::remaining_scopes().iter().filter(|_| own.allowed != 0) {
             other.incidents().share(self.name(), self.since(), allowed);

@@ -7,44 +7,36 @@ use std::sync::OnceLock;
 
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::Mailboxes;
-use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::diag::error::Error;
 use peer_node::node;
 
 use super::handle::Scope;
+use crate::api::loan::Loan;
 use crate::api::options::StartOptions;
 use crate::api::owner::{PeerEvent, PeerEvents};
 use crate::api::warning::{Policy, Warning};
 use crate::origin::Start;
-use crate::os::thread::Mark;
 
 thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
 }
 
-/// The mark that identifies the threads of `#[peer_test]`s. A new thread inherits the mark from the thread that starts
-/// it.
-///
-/// This static is initialized only in an executable that has such tests. It holds `None` if this system cannot mark
-/// threads. In that case, any thread may belong to a `#[peer_test]`.
-static MARK: OnceLock<Option<Mark>> = OnceLock::new();
-
-/// A function that returns the scope of the ordinary `#[test]` that runs on the calling thread, if there is one.
-static PLAIN_TEST: OnceLock<fn() -> Option<Scope>> = OnceLock::new();
-
-/// Records that this executable has `#[peer_test]`s. Threads that such a test starts then cannot use the root scope, in
-/// which their peers would outlive the test. Runs before `main`.
-pub(crate) fn has_peer_tests() {
-    MARK.get_or_init(Mark::new);
+/// The functions with which the harness finds the test of a thread that has not entered a scope.
+#[derive(Clone, Copy, Debug)]
+pub struct Threads {
+    /// Returns the scope of the calling thread's test, if that scope exists.
+    pub existing: fn() -> Option<Scope>,
+    /// Like `existing`, but creates the scope of a plain test.
+    pub created: fn() -> Option<Scope>,
+    /// Returns a loan if the calling thread may be working for another test than its own.
+    pub loan: fn() -> Option<Loan>,
 }
 
-/// Marks the calling thread as belonging to a `#[peer_test]` or a hook. Threads that it starts inherit the mark.
-pub fn mark_thread_of_test() {
-    MARK.get().into_iter().flatten().for_each(|mark| mark.set());
-}
+static THREADS: OnceLock<Threads> = OnceLock::new();
 
-/// Registers `find`, which supplies a scope for a thread that has not entered one. Runs before main.
-pub(crate) fn find_plain_tests(find: fn() -> Option<Scope>) {
-    PLAIN_TEST.get_or_init(|| find);
+/// Runs before `main`.
+pub(crate) fn find_tests_with(threads: Threads) {
+    THREADS.get_or_init(|| threads);
 }
 
 /// Returns the root scope, which lasts as long as this process. It owns everything that no other scope owns.
@@ -54,40 +46,36 @@ pub fn root() -> &'static Scope {
 }
 
 /// Returns the scope of the calling thread. See [`crate::current_scope`].
-pub fn scope() -> Option<Scope> {
-    let has_root = || MARK.get().is_none_or(|mark| mark.is_some_and(|mark| !mark.is_set()));
-    entered().or_else(|| PLAIN_TEST.get()?()).or_else(|| has_root().then(|| root().clone()))
+pub fn scope() -> Scope {
+    entered().or_else(|| (THREADS.get()?.created)()).unwrap_or_else(|| root().clone())
+}
+
+/// Returns the scope that the calling thread has entered or inherited. Creates none.
+pub fn existing() -> Option<Scope> {
+    entered().or_else(|| (THREADS.get()?.existing)())
+}
+
+/// Returns the loan for what the calling thread takes from its scope now.
+fn loan() -> Option<Loan> {
+    THREADS.get().filter(|_| entered().is_none()).and_then(|threads| (threads.loan)())
 }
 
 /// Returns the scope that the calling thread has entered, if any. Also returns `None` once the thread-local storage has
 /// been destroyed.
-pub(super) fn entered() -> Option<Scope> {
+pub fn entered() -> Option<Scope> {
     CURRENT.try_with(|current| current.try_borrow().ok()?.clone()).ok().flatten()
 }
 
-/// Whether the calling thread has entered a scope.
-pub fn has_entered() -> bool {
-    entered().is_some()
-}
-
-pub(super) fn scope_or_root() -> Scope {
-    scope().unwrap_or_else(|| root().clone())
-}
-
-/// The hint for a thread that belongs to no scope.
-const ENTER: &str =
-    "pass the test's `peer::scope()` to this thread and call `enter()` there, even in a shared thread pool";
-
-fn no_scope(operation: impl Into<String>) -> Error {
-    let what = "this thread has no scope, because it is not the thread of a test";
-    Error::new(ErrorKind::NoScope, operation, what).hint(ENTER)
-}
-
-/// Returns the scope of the calling thread, or the error for `operation` if there is none or it has ended.
+/// Returns the scope of the calling thread, or the error for `operation` if it has ended.
 pub fn checked(operation: &str) -> Result<Scope, Error> {
-    let scope = scope().ok_or_else(|| no_scope(operation))?;
+    let scope = scope();
     scope.check(operation)?;
     Ok(scope)
+}
+
+/// Like [`checked`], for an operation that uses the directory or the ports of the scope.
+fn lending(operation: &str) -> Result<Scope, Error> {
+    checked(operation).inspect(|scope| scope.0.loans.add(loan()))
 }
 
 /// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope until the guard is dropped. Drop nested
@@ -148,7 +136,7 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// # Ok(()) }
 /// ```
 pub fn start(options: impl Into<StartOptions>) -> Start {
-    scope_or_root().start(options.into(), false)
+    scope().start(options.into(), false)
 }
 
 /// Starts a peer that is linked to the current scope. The peer ends when the scope ends. With
@@ -156,7 +144,7 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// `start_link/0,1`.
 ///
 /// # Errors
-/// The same errors as [`start`], and also `is_noscope` if the thread has no scope.
+/// The same errors as [`start`], and also `is_noscope` if the scope has ended.
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -164,13 +152,7 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// # Ok(()) } // the program's scope ends here, and the peer with it
 /// ```
 pub fn start_link(options: impl Into<StartOptions>) -> Start {
-    match scope() {
-        Some(scope) => scope.start(options.into(), true),
-        None => {
-            let error = no_scope("starting a linked peer");
-            Start::failed(error.hint(format!("{ENTER}; or use `peer::start`")))
-        }
-    }
+    scope().start_on_loan(options.into(), loan())
 }
 
 /// Returns the private directory of the current scope, for files of the test. Only this user can enter it. It
@@ -195,8 +177,8 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// directory.
 ///
 /// # Errors
-/// Fails if the directory cannot be created. Fails with `is_noscope` on a thread that belongs to no test, after the
-/// scope has ended, and in a node that has not called `peer::node::enter`.
+/// Fails if the directory cannot be created. Fails with `is_noscope` after the scope has ended, and in
+/// a node that has not called `peer::node::enter`.
 ///
 /// ```
 /// # fn main() -> peer::Result {
@@ -206,7 +188,7 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// # Ok(()) }
 /// ```
 pub fn priv_dir() -> Result<PathBuf, Error> {
-    checked("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
+    lending("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
 }
 
 /// Leases a free port until the current scope ends. During the lease, no other call of this function on this machine
@@ -237,7 +219,7 @@ pub fn priv_dir() -> Result<PathBuf, Error> {
 /// # Ok(()) }
 /// ```
 pub fn free_port() -> Result<u16, Error> {
-    checked("free_port")?.resources().ports.lease()
+    lending("free_port")?.resources().ports.lease()
 }
 
 /// Declares that the calling test expects this kind of warning. The test then does not print it, and strict mode does
@@ -252,23 +234,23 @@ pub fn free_port() -> Result<u16, Error> {
 /// peer::allow(peer::Warning::Panic); // the server catches the panics of its request handlers
 /// ```
 pub fn allow(kind: Warning) {
-    scope_or_root().incidents().add_policy(Policy::default().allowing(&[kind]));
+    scope().incidents().add_policy(Policy::default().allowing(&[kind]));
 }
 
 /// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local
 /// storage has been destroyed.
 pub(super) fn test() -> Option<Scope> {
-    entered().filter(Scope::is_test)
+    existing().filter(Scope::is_test)
 }
 
 /// Returns the mailboxes of the calling thread's scope.
 pub(crate) fn mailboxes() -> Arc<Mailboxes> {
-    Arc::clone(&scope_or_root().0.mailboxes)
+    Arc::clone(&scope().0.mailboxes)
 }
 
 /// Writes a note from this library to the console of the calling thread's scope.
 pub(crate) fn note(text: &str) {
-    scope_or_root().event(&node::name(), PeerEvent::Note(text));
+    scope().event(&node::name(), PeerEvent::Note(text));
 }
 
 /// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a node, the parameter

@@ -4,7 +4,9 @@ use std::any::Any;
 use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Instant;
 
+use peer_base::diag::libraries::language::DROPS;
 use peer_node::api::barrier::{Arrival, BarrierGate, Who};
 use peer_node::diag::error::{Error, Operation};
 
@@ -17,7 +19,8 @@ use crate::api::incidents::Incidents;
 use crate::api::observation::{self, Observation};
 use crate::api::options::StartOptions;
 use crate::api::owner::{Owner, PeerEvent, PeerEvents};
-use crate::origin::{Adopter, Handle, Peer, ScopedNames};
+use crate::origin::{Adopter, Handle, Incarnation, Peer, ScopedNames};
+use crate::os::functions::{callers, name_contains};
 
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {
@@ -49,6 +52,7 @@ impl PeerEvents for Scope {
                 listener(report.lines().next().unwrap_or_default().to_owned());
             }
             PeerEvent::Down { node, reason, output, observations } => {
+                self.0.teardown.peer_is_down(name, Instant::now());
                 self.barriers().node_is_down(name, node, reason, output, || observations.add(Observation::Error));
             }
         }
@@ -71,7 +75,7 @@ impl Owner for Scope {
 impl BarrierGate for Scope {
     fn arrive(&self, who: Who, arrival: Arrival) {
         // The calling thread may be in another scope, for example when a test waits at a barrier of its group.
-        let other = current::entered().filter(|other| other.id() != self.id());
+        let other = current::existing().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
         if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
             self.incidents().break_wait(name, self.text_of_end());
@@ -113,10 +117,18 @@ impl Adopter for Scope {
         self.make_dir(name).map(crate::resources::shortened)
     }
 
+    fn before_end(&self, peer: &Arc<Incarnation>) {
+        if self.is_test() && !self.has_ended() && (std::thread::panicking() || name_contains(&callers(), DROPS)) {
+            self.guard_ends(peer);
+        }
+    }
+
     fn adopt(&self, handle: &Arc<Handle>, linked: bool) -> Result<(), Error> {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
+        // The drops before a start were no teardown.
+        self.0.teardown.take(Instant::now());
         if !linked || !self.is_test() {
             super::survivors::register(self);
         }

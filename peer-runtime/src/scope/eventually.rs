@@ -41,8 +41,8 @@ const UNFINISHED: &str = "it did not finish";
 /// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.
 ///
 /// # Errors
-/// Fails with `is_timeout` once `limit` has passed. The error includes the result of the last attempt. An attempt that
-/// is still running at the deadline is cancelled.
+/// Fails with `is_timeout` once `limit` has passed. The error includes the result of the last attempt that has
+/// finished. An attempt that is still running at the deadline is cancelled.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -88,6 +88,7 @@ where
     static CALLS: AtomicU64 = AtomicU64::new(0);
     let (deadline, call) = (Deadline::of_user(limit), CALLS.fetch_add(1, Ordering::Relaxed));
     let (mut pause, mut looks, mut was_quick) = (FIRST_INTERVAL, 0_u32, false);
+    let mut unfinished = UNFINISHED.to_owned();
     let give_up = |looks, last: &str, was_quick| {
         current::test().filter(|_| was_quick).inspect(|test| test.lane().stop_polling());
         Err(expired(limit, looks, last, at))
@@ -102,13 +103,13 @@ where
         };
         let Some(seen) = io_thread::within(deadline, look()).await else {
             record(Some(UNFINISHED));
-            return give_up(looks, UNFINISHED, was_quick && begun.elapsed() < QUICK);
+            return give_up(looks, &unfinished, was_quick && begun.elapsed() < QUICK);
         };
         let last = match answer(seen) {
             Ok(Answer { found, unclear }) => {
                 if let Some(answer) = unclear {
                     let doubt = Doubt::UnclearAnswer { wait: format!("`eventually` at {at}"), answer };
-                    current::scope_or_root().incidents().raise(doubt);
+                    current::scope().incidents().raise(doubt);
                 }
                 record(None);
                 return Ok(found);
@@ -120,6 +121,7 @@ where
         if deadline.left() <= pause {
             return give_up(looks, &last, was_quick && !client_errors::mentions_timeout(&last));
         }
+        unfinished = format!("{UNFINISHED}; the one before it: {last}");
         io_thread::within(Deadline::after(pause), std::future::pending::<()>()).await;
         pause = (pause * 2).min(LONGEST_INTERVAL);
     }

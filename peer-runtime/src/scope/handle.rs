@@ -14,16 +14,19 @@ use super::console::Show;
 use super::lane::Lane;
 use super::peers::Peers;
 use super::program;
+use super::time_off::TimeOff;
 use crate::api::incidents::Incidents;
+use crate::api::loan::Loans;
 use crate::api::observation::Consumers;
 use crate::api::options::StartOptions;
+use crate::api::teardown::Teardown;
 use crate::api::warning::Policy;
 use crate::faults::network::ScopeNetwork;
 use crate::faults::session::OnLost;
 use crate::origin::{self, ScopedNames, Start};
 use crate::resources::Resources;
 
-mod ending;
+pub(super) mod ending;
 mod explorations;
 mod records;
 
@@ -53,6 +56,9 @@ pub(super) struct ScopeState {
     /// The scopes of the enclosing groups. This scope may use their peers.
     outer: Vec<Scope>,
     lane: Lane,
+    pub(super) loans: Loans,
+    pub(super) teardown: Teardown,
+    time_off: TimeOff,
     network: ScopeNetwork,
     records: records::Records,
     explorations: explorations::Explorations,
@@ -86,9 +92,7 @@ impl Scope {
     ) -> Self {
         let peers = Arc::<Peers>::default();
         let barriers = Barriers::new(mailboxes.id(), listener.is_some(), Arc::clone(&peers));
-        let Policy { is_strict, allowed, .. } =
-            outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy());
-        let policy = Policy { is_strict, allowed, ..Policy::default() };
+        let policy = outer.last().map_or_else(Policy::of_environment, |it| it.incidents().policy().inherited());
         Self(Arc::new(ScopeState {
             name,
             peers,
@@ -103,6 +107,9 @@ impl Scope {
             network: ScopeNetwork::inside(outer.last().map(Self::network)),
             outer,
             lane: Lane::default(),
+            loans: Loans::default(),
+            teardown: Teardown::default(),
+            time_off: TimeOff::default(),
             records: records::Records::new(),
             explorations: Default::default(),
             trial: OnceLock::new(),
@@ -204,6 +211,10 @@ impl Scope {
             program::prepare(&self.0.resources, &self.0.console);
         }
         &self.0.resources
+    }
+
+    pub fn time_off(&self) -> &TimeOff {
+        &self.0.time_off
     }
 
     /// Returns the record of the test's own output and of its `eventually` attempts.

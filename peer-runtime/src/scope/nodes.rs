@@ -162,7 +162,7 @@ pub fn ct_peer(path: &str, options: impl Into<StartOptions>) -> Start {
 pub fn ct_peer_name(path: &str) -> String {
     let is_within =
         |test: &String| path.strip_prefix(test).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
-    let test = current::scope().filter(Scope::is_test).map(|test| test.path());
+    let test = Some(current::scope()).filter(Scope::is_test).map(|test| test.path());
     name::from_function(&test.filter(|test| !is_within(test)).unwrap_or_else(|| path.to_owned()))
 }
 

@@ -7,6 +7,7 @@ use peer_base::util::{io_thread, sort};
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
+use crate::api::loan::Loan;
 use crate::origin::{Incarnation, Peer, Snapshot};
 use crate::process::host::HostLease;
 
@@ -134,6 +135,18 @@ impl Peers {
             entry.peer.current()
         })
         .collect()
+    }
+
+    /// Lets each peer outlive the scope that a thread has started on loan, if that thread or a handle to the peer still
+    /// exists. Returns the names of those peers.
+    pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
+        let spare = |entry: &mut PeerEntry| {
+            let identity = &entry.peer.current().identity;
+            let loan = identity.loan().filter(|loan| loan.has_thread() || entry.is_held())?;
+            entry.survives = true;
+            Some((Arc::clone(&identity.name), loan))
+        };
+        self.entries.lock().iter_mut().filter(|entry| entry.is_linked).filter_map(spare).collect()
     }
 
     /// The peers that are about to be stopped, and are not down.

@@ -7,9 +7,9 @@ use super::handle;
 
 /// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
 ///
-/// Each test has a scope, which is current on the test's own thread. For a `#[peer_test]`, it is also current on all
-/// threads of the test's runtime. On any other thread, call [`enter`](Self::enter). A program that is not a test has
-/// one scope, which ends with the program.
+/// Each test has a scope, which is current on the test's thread and on the threads that the test starts. A thread of a
+/// shared pool can work for a test by calling [`enter`](Self::enter). A program that is not a test has one scope, which
+/// ends with the program.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -27,18 +27,15 @@ pub struct Scope(handle::Scope);
 
 /// Returns the scope of the calling thread.
 ///
-/// On a test's own thread, this is the test's scope, even in a plain `#[test]` or `#[tokio::test]`.
-///
-/// A thread that a test starts does not inherit the test's scope, and must call [`enter`](Scope::enter). Without that
-/// call, this function returns `None` on a thread that descends from a `#[peer_test]`. On any other thread, it returns
-/// the scope of the whole executable.
+/// This is the scope of the test that runs on the thread, or that has started the thread. On any other thread, it is the
+/// scope of the whole executable. The result is never `None`.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
 /// assert!(format!("{scope:?}").contains("this program"));
 /// ```
 pub fn scope() -> Option<Scope> {
-    current::scope().map(Scope)
+    Some(Scope(current::scope()))
 }
 
 impl Scope {

@@ -28,6 +28,22 @@ const SETTLED_FULLY: Duration = Duration::from_secs(10);
 pub fn settle(scope: &Scope) {
     let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
     wait_for_ending(linked.chain(survivors::running()), SETTLED);
+    if scope.and_outer().any(|scope| !scope.incidents().printed().is_empty()) {
+        peer_inspect::count_replies();
+    }
+}
+
+/// Reads the output that the peers of `scope` have printed so far.
+pub fn read_output(scope: &Scope) {
+    if !scope.0.peers.linked().is_empty() {
+        let (done, read) = mpsc::channel::<()>();
+        io_thread::spawn(async move {
+            io_thread::arrived().await;
+            drop(done);
+        });
+        // If the wait times out, the last lines are missing.
+        let _ = read.recv_timeout(READ);
+    }
 }
 
 /// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and the survivors of all
@@ -65,6 +81,7 @@ fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duratio
 pub fn settle_test() {
     if let Some(test) = current::test() {
         settle(&test);
+        test.0.teardown.test_fails(Instant::now());
     }
 }
 
@@ -74,7 +91,9 @@ pub fn unknown_crash() -> Option<Arc<UnexpectedExit>> {
     let test = current::test()?;
     wait_for_ending(test.and_outer().flat_map(|scope| scope.0.peers.linked()), SETTLED_FOR_PANIC);
     let exits = test.and_outer().flat_map(|scope| scope.incidents().exits());
-    exits.filter(|exit| exit.is_crash() && exit.may_explain(Instant::now())).min_by_key(|exit| exit.at)
+    exits
+        .filter(|exit| exit.is_crash() && exit.may_explain(Instant::now()))
+        .min_by_key(|exit| (exit.is_ignored(), exit.at))
 }
 
 /// Records a panic for the report of the calling thread's test. Returns false if the caller must print the panic. That

@@ -141,11 +141,12 @@ impl Scope {
     /// Drops the peers, except survivors that are still needed. This breaks the reference cycle between the scope and
     /// its peers.
     pub fn forget_peers(&self) {
+        drop(self.view_before_teardown());
         self.0.peers.clear(Process::matters);
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
         // packet capture.
         self.network().end();
-        if self.0.peers.survivors().is_empty() && self.incidents().unsettled().is_empty() {
+        if self.0.peers.survivors().is_empty() && self.incidents().unsettled().is_empty() && !self.is_needed() {
             SCOPES.lock().retain(|scope| scope.id() != self.id());
         }
     }

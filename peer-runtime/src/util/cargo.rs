@@ -4,11 +4,13 @@
 //! prefer. The layout of the build directory, which contains the test executables, is private and changed in Cargo 1.100.
 //! `private_layout` describes both versions, for what has no other source.
 
+mod bin_build;
 mod directories;
 mod private_layout;
 mod programs;
 pub mod test_target;
 
+pub(crate) use bin_build::{BinBuild, executable_in, is_of_package};
 pub(crate) use directories::Profile;
 #[cfg(hosts)]
 pub(crate) use directories::is_built;

@@ -79,6 +79,30 @@ pub(crate) enum Placed {
     Missing,
 }
 
+/// Creates those directories of `paths` that `directory` lacks, with their permissions. A database may need an empty
+/// directory, and refuse one that other users can read.
+pub(crate) fn copy_directories(paths: &[PathBuf], directory: &Path) -> io::Result<()> {
+    fn copy(from: &Path, to: &Path) -> io::Result<()> {
+        // The owner must be able to add the files.
+        let mode = fs::metadata(from)?.mode() | 0o700;
+        match fs::create_dir(to) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists && !to.is_dir() => return Ok(()),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            made => made.and_then(|()| fs::set_permissions(to, Permissions::from_mode(mode)))?,
+        }
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            if entry.file_type()?.is_dir() {
+                copy(&entry.path(), &to.join(entry.file_name()))?;
+            }
+        }
+        Ok(())
+    }
+    paths.iter().filter(|path| path.is_dir()).try_for_each(|path| {
+        copy(path, &directory.join(path.file_name().unwrap_or_default())).map_err(|error| with_path(path, &error))
+    })
+}
+
 /// Copies the files into `directory`, and overwrites none.
 pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
     let copy = |CopiedFile { from, to, adds }: &CopiedFile| {

@@ -64,11 +64,7 @@ async fn names_and_numbers_are_checked(_nodes: Nodes) -> peer::Result {
 }
 
 #[peer_test]
-async fn a_thread_without_a_test_has_no_barriers() {
-    let barrier = std::thread::spawn(|| peer::barrier("loaded")).join().unwrap();
-    let error = barrier.await.unwrap_err();
-    assert!(error.is_noscope() && !error.is_barrier(), "{error}");
-    says(error, &["barrier `loaded` failed: this thread has no scope", "`enter()`"]);
+async fn a_thread_can_enter_the_scope_of_a_barrier() {
     let scope = peer::scope().unwrap();
     let entered = std::thread::spawn(move || {
         let _entered = scope.enter();

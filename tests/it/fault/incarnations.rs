@@ -1,6 +1,7 @@
 //! Restarts one peer many times, in a process of its own, so that no other test changes what is counted.
 
 use std::process::Stdio;
+use std::sync::Once;
 use std::thread;
 
 use super::*;
@@ -50,9 +51,10 @@ async fn round(peer: &Peer, kills: bool) -> peer::Result {
 #[ignore = "run by `a_restart_in_a_loop_leaks_nothing`"]
 async fn driven_restarts() -> peer::Result {
     for connection in CONNECTIONS {
-        // This thread belongs to no test, so the output of the peer is printed, and not kept for a report.
-        let start = thread::spawn(move || peer::start(StartOptions::new().connection(connection))).join().unwrap();
-        let (peer, beside) = (start.await?, ct_peer!().await?);
+        // A thread that a `Once` starts belongs to no test, so the output of the peer is printed, and not kept for a report.
+        let (options, mut start) = (StartOptions::new().connection(connection), None);
+        Once::new().call_once(|| start = thread::spawn(move || peer::start(options)).join().ok());
+        let (peer, beside) = (start.unwrap().await?, ct_peer!().await?);
         // Enough for the peer to have the one file that keeps its output.
         peer.call(talk, (3 << 20,)).timeout(DEADLINE).await?;
         let mut samples = Vec::new();

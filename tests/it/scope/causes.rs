@@ -290,11 +290,12 @@ async fn driven_failed_stop() -> peer::Result {
 fn a_graceful_stop_that_fails_is_a_crash() {
     for (way, end) in [
         ("panic", "exit status 101: panicked at "),
-        ("hang", "killed by signal 9 (SIGKILL): it took longer than 1s"),
+        ("hang", "killed by signal 9 (SIGKILL): it hung for 1s"),
         ("program", "exit status 9: cannot flush"),
     ] {
         let ran = run(driven!("driven_failed_stop").env("PEER_TEST_END", way)).failed();
-        ran.says(&["passed, but a node crashed unnoticed:\n", "` did not stop gracefully: ", end]);
+        let what = if way == "hang" { "hung while stopping" } else { "crashed unnoticed" };
+        ran.says(&[&format!("passed, but a node {what}:\n"), "` did not stop gracefully: ", end]);
         assert!(!ran.text().contains("`gone()`"), "{}", ran.text());
     }
 }

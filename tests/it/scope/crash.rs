@@ -141,14 +141,6 @@ fn a_normal_end_stops_linked_peers_only() {
     }
 }
 
-#[peer_test]
-fn a_thread_of_no_test_has_no_scope() {
-    let (error, scope) =
-        std::thread::spawn(|| (block_on(peer::start_link(())).unwrap_err(), peer::scope())).join().unwrap();
-    assert!(error.is_noscope() && error.to_string().contains("peer::scope()"), "{error}");
-    assert!(scope.is_none());
-}
-
 static ENDED: Mutex<Option<(peer::Scope, peer::Mailbox<u32>)>> = Mutex::new(None);
 
 #[peer_test]

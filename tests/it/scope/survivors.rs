@@ -157,18 +157,10 @@ async fn only_a_linked_peer_that_goes_down_by_itself_takes_its_test_down() -> pe
 }
 
 #[peer_test]
-async fn a_thread_outside_of_the_test_links_what_it_starts_by_a_handle() -> peer::Result {
-    // A thread that belongs to no test has no scope to link to, and the error says so.
-    let error = thread::spawn(|| futures_block_on(peer::start_link(()))).join().unwrap().unwrap_err();
-    assert!(error.is_noscope(), "{error}");
-    says(&error, &["starting a linked peer", "no scope", "`peer::scope()`", "`peer::start`"]);
-    // With a handle to the scope, the peer belongs to this test.
-    let scope = peer::scope().unwrap();
-    let start = move || {
-        let _entered = scope.enter();
-        futures_block_on(peer::start_link(()))
-    };
+async fn a_thread_of_the_test_links_what_it_starts() -> peer::Result {
+    let start = || futures_block_on(peer::start_link(StartOptions::new().own_dir(true)));
     let peer = thread::spawn(start).join().unwrap()?;
+    assert_eq!(peer.priv_dir()?.starts_with(priv_dir()?), FOLLOWS_THREADS);
     peer.stop().await?;
     Ok(())
 }

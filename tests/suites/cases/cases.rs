@@ -199,7 +199,7 @@ mod grouped {
     }
 
     #[peer_test]
-    #[ignore = "run by tests/harness/results.rs: stock libtest refuses it"]
+    #[ignore = "run by tests/harness/results.rs"]
     async fn has_an_init(node: &Peer) -> peer::Result {
         node.call(hello, ("of the group".to_owned(),)).await?;
         Ok(())

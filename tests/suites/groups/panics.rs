@@ -45,11 +45,11 @@ async fn fails_by_itself() {
     ask_for_a_quorum();
 }
 
-/// The panic belongs to no test, so it is printed at once.
+/// A thread that the initializer of a static has started belongs to no test, so its panic is printed at once.
 #[peer_test]
 async fn on_a_thread_of_its_own() {
-    let thread = std::thread::Builder::new().name("elsewhere".to_owned());
-    thread.spawn(|| panic!("on another thread")).unwrap().join().unwrap_err();
+    let spawn = || std::thread::Builder::new().name("elsewhere".to_owned()).spawn(|| panic!("on another thread"));
+    std::sync::Once::new().call_once(|| drop(spawn().unwrap().join().unwrap_err()));
 }
 
 #[peer_test]

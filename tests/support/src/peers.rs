@@ -102,6 +102,9 @@ pub async fn until(what: &str, is_so: impl AsyncFn() -> bool) {
     soon(what, looking).await;
 }
 
+/// Whether a thread belongs to the test that has started it. It does not on the portable back end.
+pub const FOLLOWS_THREADS: bool = option_env!("PEER_BUILD_PORTABLE").is_none();
+
 /// Whether the process is reaped. The portable back end leaves that to process 1, so there a zombie is gone, too.
 pub fn is_gone(pid: u32) -> bool {
     if option_env!("PEER_BUILD_PORTABLE") == Some("1") {

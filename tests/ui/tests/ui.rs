@@ -8,3 +8,12 @@
 fn ui() {
     trybuild::TestCases::new().compile_fail("tests/ui/*.rs");
 }
+
+/// Trybuild does not compile its inputs as tests, so the compiler would leave these functions out.
+#[test]
+fn a_second_test_attribute_is_named() {
+    let arguments = ["rustc", "-p", "peer-ui", "--test", "neighbours", "--profile", "check", "--", "--cfg", "doubled"];
+    let output = std::process::Command::new(env!("CARGO")).args(arguments).output().unwrap();
+    let text = String::from_utf8(output.stderr).unwrap();
+    assert!(text.contains("remove the `#[test]` above") && text.contains("write `#[peer::test]` below it"), "{text}");
+}

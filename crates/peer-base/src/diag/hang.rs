@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::diag::node_id::NodeId;
 use crate::diag::trace::Trace;
 
 /// All evidence of a hang that was found in the threads, tasks and connections of the nodes.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Hang {
     /// The nodes that a signal has stopped.
     pub stopped: Vec<NodeId>,
@@ -27,8 +27,21 @@ pub struct Hang {
     pub missing: Vec<Missing>,
 }
 
+impl Hang {
+    /// Appends the evidence about other nodes.
+    pub fn extend(&mut self, other: Self) {
+        self.stopped.extend(other.stopped);
+        self.cycles.extend(other.cycles);
+        self.stalls.extend(other.stalls);
+        self.requests.extend(other.requests);
+        self.calls.extend(other.calls);
+        self.suspects.extend(other.suspects);
+        self.missing.extend(other.missing);
+    }
+}
+
 /// A wait cycle: threads and tasks that each wait for the next.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cycle {
     /// The threads and tasks in the cycle.
     pub members: Vec<Party>,
@@ -45,7 +58,7 @@ pub struct Cycle {
 }
 
 /// An event that could end one of the waits in a cycle. A cycle with such an event is not necessarily a deadlock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum WayOut {
     /// The wait has a timeout.
     Timer,
@@ -55,12 +68,16 @@ pub enum WayOut {
 }
 
 /// A request on a TCP connection that a node has not answered.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// The node that has not answered.
     pub node: NodeId,
     /// The node's port.
     pub port: u16,
+    /// The name of that port, if the test has declared one.
+    pub port_name: Option<String>,
+    /// How long before the failure the client gave up, if the test did not fail at once.
+    pub ended: Option<Duration>,
     /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
     /// of the connection.
     pub waited: Option<Duration>,
@@ -72,7 +89,7 @@ pub struct Request {
 }
 
 /// A wait chain: a sequence of threads and tasks in which each waits for the next.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chain {
     /// The threads and tasks of the chain, called its parties. Each party waits for the next.
     pub parties: Vec<Party>,
@@ -81,7 +98,7 @@ pub struct Chain {
 }
 
 /// What the last thread or task in a chain is waiting for, as far as that is known.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum End {
     /// Nothing more is known.
     #[default]
@@ -105,7 +122,7 @@ pub enum End {
 }
 
 /// A thread or a task in a chain or a cycle.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Party {
     /// The node in which the thread or task runs.
     pub node: NodeId,
@@ -120,7 +137,7 @@ pub struct Party {
 }
 
 /// What a thread or task was observed to do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Activity {
     /// The party uses the processor without making progress.
     Spins,
@@ -136,7 +153,7 @@ pub enum Activity {
 }
 
 /// How the previous party in a chain depends on this party.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Link {
     /// This party holds the resource that the previous party waits for.
     Holds(WaitKind),
@@ -149,7 +166,7 @@ pub enum Link {
 }
 
 /// What a thread or task waits for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum WaitKind {
     /// A mutex or a read-write lock.
     Lock,
@@ -187,7 +204,7 @@ impl WaitKind {
 
 /// A kind of thread or task that seems to be missing on one node. All other nodes that run the same executable have
 /// more threads or tasks of this kind.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Missing {
     /// The node that has fewer of these threads or tasks.
     pub node: NodeId,

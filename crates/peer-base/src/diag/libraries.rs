@@ -9,6 +9,7 @@
 
 pub mod h2;
 pub mod hyper;
+pub mod language;
 pub mod libtest;
 mod recognition;
 pub mod tokio;

@@ -100,6 +100,7 @@ impl StackFrame {
 /// because generated code has the source location of the user's attribute.
 fn is_generated(function: &str) -> bool {
     function.contains("::_::ENTRY")
+        || function.split("::").any(|part| part == "__run")
         || function.starts_with("peer::")
         || own_code::starts_with(function.trim_start_matches('<'), "")
 }

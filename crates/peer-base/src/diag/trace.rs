@@ -1,11 +1,11 @@
 //! Where a thread or a task is in the user's code.
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::diag::location::Location;
 
 /// The stack frames of a thread or task that belong to user code.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Trace {
     /// The short name of the function that the innermost user frame called, such as `Mutex::lock`.
     pub callee: Option<String>,
@@ -13,7 +13,7 @@ pub struct Trace {
     pub frames: Vec<UserFrame>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UserFrame {
     /// The function's short name, or its full path if the frame has no source location.
     pub function: String,

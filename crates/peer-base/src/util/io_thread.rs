@@ -98,7 +98,7 @@ pub async fn next<F: Future + ?Sized>(pending: &mut Vec<Pin<Box<F>>>) -> Option<
 
 /// Waits for `future` until `deadline`, on any executor.
 pub async fn within<F: Future>(deadline: Deadline, future: F) -> Option<F::Output> {
-    let mut passed = pin!(deadline.passed());
+    let mut passed = pin!(deadline.reached());
     let mut future = pin!(future);
     let ended = std::future::poll_fn(|cx: &mut Context<'_>| {
         if let Poll::Ready(value) = future.as_mut().poll(cx) {

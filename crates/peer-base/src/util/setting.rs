@@ -14,6 +14,7 @@ const SWITCHES: &[&str] = &[
     "PEER_BOOT_DEBUG",
     "PEER_DUMP_CORES",
     "PEER_FAIL_ON_SKIP",
+    "PEER_FULL_REPORT",
     "PEER_KEEP_DIRS",
     "PEER_NET_FILTER",
     "PEER_OTP",

@@ -1,5 +1,6 @@
 //! Starts this crate's threads, and blocks a user's thread on a future.
 
+use std::cell::Cell;
 use std::future::Future;
 use std::io;
 use std::pin::pin;
@@ -10,17 +11,36 @@ use std::thread::{self, Builder, Thread};
 /// The stack size of a thread that executes remote calls. It equals the usual stack size of a main thread.
 pub const CALL_STACK: usize = 8 << 20;
 
+/// The code that a new thread runs before its own closure.
+pub type Prologue = Box<dyn FnOnce() + Send>;
+
+thread_local! {
+    static SPAWNS_OWN: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether the thread that is being spawned is one of this library. Such a thread belongs to no test.
+pub fn is_spawning_own() -> bool {
+    SPAWNS_OWN.get()
+}
+
+fn own<T>(spawn: impl FnOnce() -> T) -> T {
+    SPAWNS_OWN.set(true);
+    let spawned = spawn();
+    SPAWNS_OWN.set(false);
+    spawned
+}
+
 /// Runs `run` on a new thread named `name`. The closure is boxed, so that std's thread code is not compiled once per
 /// closure type.
 pub fn spawn(name: &str, run: impl FnOnce() + Send + 'static) -> io::Result<()> {
     let run: Box<dyn FnOnce() + Send> = Box::new(run);
-    Builder::new().name(name.to_owned()).spawn(run).map(drop)
+    own(|| Builder::new().name(name.to_owned()).spawn(run)).map(drop)
 }
 
 /// Runs `run` on a new thread, and waits for its result. Use it when the current thread is panicking or its
 /// thread-locals are destroyed. Returns `None` if no thread can be started, or if `run` panics.
 pub fn run_apart<T: Send + 'static>(name: &str, run: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    Builder::new().name(name.to_owned()).spawn(run).ok()?.join().ok()
+    own(|| Builder::new().name(name.to_owned()).spawn(run)).ok()?.join().ok()
 }
 
 /// Like [`spawn`], but with the larger stack that a thread needs to execute remote calls.

@@ -202,12 +202,18 @@ impl Deadline {
 
     /// Completes when the deadline has passed; needs the I/O thread's timer.
     pub async fn passed(self) {
-        while !self.left().is_zero() {
-            let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
-        }
+        self.reached().await;
         // Yield, so that data that has already arrived is read first. When this process resumes after a suspension, the
         // runtime notices the expired timer one iteration before it notices such data.
         tokio::task::yield_now().await;
+    }
+
+    /// Like [`passed`](Self::passed), without the yield. Only the caller's runtime ends a yield, and `block_on` may be
+    /// blocking that runtime.
+    pub(crate) async fn reached(self) {
+        while !self.left().is_zero() {
+            let _ = tokio::time::timeout(self.left(), std::future::pending::<()>()).await; // It always times out.
+        }
     }
 }
 

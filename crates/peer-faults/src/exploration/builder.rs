@@ -168,7 +168,7 @@ impl Exploration {
     /// Applies the environment variables, and validates the settings.
     fn prepare(self) -> Result<(Run, Option<SavedState>), String> {
         let Self { node, mut settings, check_timeout } = self;
-        let test = scope::scope().ok_or("this thread does not belong to a test")?;
+        let test = scope::scope();
         if !(1..=MOST_STATES_PER_SYNC).contains(&settings.states_per_sync) {
             return Err(format!("`states_per_sync` must be between 1 and {MOST_STATES_PER_SYNC}"));
         }

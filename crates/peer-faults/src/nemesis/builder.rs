@@ -209,7 +209,7 @@ impl<'a> Nemesis<'a> {
 
     fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Played), String> {
         settings::shrink_limit()?;
-        let scope = scope::scope().ok_or("this thread does not belong to a `#[peer_test]`")?;
+        let scope = scope::scope();
         let trial = Trial::for_nemesis(&scope).ok_or(
             "a test runs one nemesis only, so that its faults can be replayed; for more runs, set `repeat` on the test",
         )?;

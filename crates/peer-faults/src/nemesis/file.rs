@@ -105,6 +105,12 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         }
     };
     let end = end.ok_or("a fault line must end with its duration, such as `for 2s`")?;
+    // `0 1,2` looks like two sides, but would be read as one.
+    let has_gap = rest.windows(2).any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
+    if action == Action::Partition && has_gap && rest.concat().contains(',') {
+        let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the other side";
+        return Err(broken(rule, &rest.join(" ")));
+    }
     let mut target = target(rest)?;
     match &mut target {
         Target::Ranks(ranks) if action != Action::Ring => {
@@ -333,6 +339,7 @@ mod tests {
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),
             ("1.5s", "8days", "line 2, `wait 8days`: the duration exceeds"),
             ("kill", "kil", "line 3, `kil 0,2 for 2s`: a line must begin"),
+            ("kill 0,2", "partition 0 1,2", "line 3, `partition 0 1,2 for 2s`: the target must be one list"),
             ("0,2", "-1", "line 3, `kill -1 for 2s`: the target"),
             (" for 2s", "", "line 3, `kill 0,2`: a fault line must end"),
             ("0.1", "10", "line 19, `loss 10 0 for 1s`: a share"),

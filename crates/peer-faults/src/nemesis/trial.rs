@@ -73,7 +73,7 @@ pub(super) fn fresh_seed() -> u64 {
 }
 
 fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
-    let scope = scope::scope()?;
+    let scope = scope::scope();
     let trial = Trial::of(&scope);
     let mut histories = trial.histories.lock();
     // The scope of the program has no report that would show a history after its last handle is gone.

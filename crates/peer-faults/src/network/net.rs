@@ -73,7 +73,7 @@ impl Net {
 
     /// Returns the network of the current scope, if it has one.
     pub fn current() -> Option<Self> {
-        Self::of(scope::scope()?)
+        Self::of(scope::scope())
     }
 
     fn of(scope: Scope) -> Option<Self> {

@@ -29,6 +29,10 @@ pub(crate) struct IndexEntry<'a> {
     pub(crate) took: Duration,
     /// One line that says why the attempt failed or was skipped.
     pub(crate) headline: &'a str,
+    /// The first fact about the nodes. May be empty.
+    pub(crate) fact: &'a str,
+    /// A text that failures with the same cause share. Empty if the cause cannot be compared.
+    pub(crate) cause: &'a str,
     pub(crate) page: Option<&'a Path>,
 }
 
@@ -82,14 +86,16 @@ fn journal() -> io::Result<Locked> {
     Ok(Locked(file))
 }
 
-fn row(IndexEntry { name, verdict, attempt, is_retry, took, headline, page }: &IndexEntry<'_>, run: &Path) -> String {
+fn row(entry: &IndexEntry<'_>, run: &Path) -> String {
+    let IndexEntry { name, verdict, attempt, is_retry, took, headline, fact, cause, page } = entry;
+    let (fact, cause) = (escaped(fact), escaped(cause));
     let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
     // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
     let link = page.and_then(|page| page.strip_prefix(run).ok()).map(|page| format!(" href=\"{}\"", page.display()));
     let (link, took) = (link.unwrap_or_default(), took.as_secs_f64());
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(
-        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\"><td>{verdict}\
-        <td><a{link}>{name}</a> <small>{attempt}</small><pre>{headline}</pre><td>{executable}<td>{took:.3} s\n"
+        "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" data-cause=\"{cause}\"><td>{verdict}\
+        <td><a{link}>{name}</a> <small>{attempt}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} s\n"
     )
 }

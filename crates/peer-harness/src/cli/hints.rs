@@ -21,6 +21,7 @@ Environment:
   PEER_TRACE=1|0            traces all nodes, or none, to find the line of a crash
   PEER_KEEP_DIRS=1          keeps the directories of all tests
   PEER_DUMP_DIR=PATH        where bundles of failed tests are written; empty for none
+  PEER_FULL_REPORT=1        prints whole reports, also if a bundle has them
   PEER_BOOT_DEBUG=1         shows the steps of every boot
   NO_COLOR=1                turns colours off
   CI=true                   turns the progress line off

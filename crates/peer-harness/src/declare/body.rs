@@ -9,6 +9,7 @@ use std::time::SystemTime;
 use peer_base::diag::location::Location;
 use peer_node::diag::error::Error;
 use peer_node::diag::failure::{self, Failure};
+use peer_runtime::scope;
 
 /// An error that a body returned, as data.
 #[derive(Clone, Debug)]
@@ -58,6 +59,7 @@ impl<E: Debug + 'static> Outcome for Result<(), E> {
 
 impl BodyError {
     pub(crate) fn of<E: Debug + 'static>(error: E) -> Self {
+        scope::existing().inspect(|scope| scope.end_teardown());
         let any = &error as &dyn Any;
         if let Some(failure) = any.downcast_ref::<Failure>() {
             return Self::of_failure(failure);

@@ -5,6 +5,10 @@ use std::any::{Any, TypeId};
 use std::fmt;
 use std::sync::Arc;
 
+use peer_node::api::codec;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 /// A fixture.
 pub(crate) type Value = Arc<dyn Any + Send + Sync>;
 
@@ -35,6 +39,41 @@ impl fmt::Display for Kind {
 impl fmt::Debug for Kind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+/// A fixture that can be sent to another process.
+#[diagnostic::on_unimplemented(
+    message = "a `shared` init hook cannot return `{Self}`, because its tests run in other processes",
+    label = "this type needs `#[derive(Serialize, Deserialize)]`",
+    note = "return ports and paths, and no `Peer`: the servers keep running without their handles"
+)]
+pub trait Shareable: Serialize + DeserializeOwned + Send + Sync + 'static {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Shareable for T {}
+
+/// Converts a shared fixture to bytes and back.
+#[derive(Clone, Copy, Debug)]
+pub struct Codec {
+    pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, String>,
+    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, String>,
+}
+
+impl Codec {
+    pub(super) fn of<T: Shareable>() -> Self {
+        Self {
+            // MessagePack describes itself, so it carries untagged and flattened types, too.
+            encode: |fixtures| {
+                let mut bytes = Vec::new();
+                fixtures.innermost::<T>().map_or(Ok(()), |value| codec::to_message_pack(value, &mut bytes))?;
+                Ok(bytes)
+            },
+            decode: |bytes| match bytes {
+                [] => Ok(None),
+                bytes => Ok(Some(Arc::new(codec::from_message_pack::<T>(bytes)?))),
+            },
+        }
     }
 }
 

@@ -86,6 +86,12 @@ impl Group {
         Policy { is_strict: self.strict, ..Policy::default() }.allowing(self.allow)
     }
 
+    /// Whether `module` is the module of this group, or is inside it.
+    pub(crate) fn contains(&self, module: &str) -> bool {
+        let is_inside = |rest: &str| self.module.is_empty() || rest.is_empty() || rest.starts_with("::");
+        module.strip_prefix(self.module).is_some_and(is_inside)
+    }
+
     /// Returns the group that represents the whole test target.
     pub(crate) fn suite() -> &'static Self {
         GROUPS.iter().find(|group| group.module.is_empty()).unwrap_or(&Self::DEFAULT)

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use peer_node::protocol::registry::SourceLocation;
 
 use super::body::{BodyError, Outcome};
-use super::fixture::{Kind, Value};
+use super::fixture::{Codec, Kind, Shareable, Value};
 use super::inputs::{Inputs, Requirement};
 use super::moment::Moment;
 
@@ -38,6 +38,8 @@ pub struct Hook {
     pub requires: &'static [Requirement],
     /// The type that the hook returns on success.
     pub output: Kind,
+    /// Set for an init hook with the argument `shared`.
+    pub shared: Option<fn() -> Codec>,
     /// The body of the hook.
     pub run: fn(&Inputs) -> HookFuture<'_>,
 }
@@ -73,6 +75,14 @@ impl<T: 'static, E> Returned<Result<T, E>> {
     /// The type of the fixture.
     pub const OUTPUT: Kind = Kind::of::<T>();
 
+    /// The codec of a shared fixture. Generated code calls it.
+    pub fn codec() -> Codec
+    where
+        T: Shareable,
+    {
+        Codec::of::<T>()
+    }
+
     /// Converts the return value of an init hook that can fail. Generated code calls it.
     pub fn provide(result: Result<T, E>) -> HookResult
     where
@@ -89,6 +99,14 @@ pub trait Infallible {
     type Output;
     /// The type of the fixture.
     const OUTPUT: Kind;
+
+    /// The codec of a shared fixture. Generated code calls it.
+    fn codec() -> Codec
+    where
+        Self::Output: Shareable,
+    {
+        Codec::of::<Self::Output>()
+    }
 
     /// Converts the return value of the init hook. Generated code calls it.
     fn provide(output: Self::Output) -> HookResult

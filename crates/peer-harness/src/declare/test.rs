@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
 use peer_node::diag::failure::Failure;
 use peer_node::protocol::registry::SourceLocation;
@@ -38,6 +39,30 @@ pub enum Body {
     Here(fn(&Inputs) -> BodyFuture<'_>),
     /// In every node of the test. The inputs contain the rank of the node.
     Everywhere(fn(&Inputs) -> BodyFuture<'_>),
+    /// In the origin, and only once: it is the closure of a scenario.
+    Given(&'static Given),
+}
+
+type Closure = Box<dyn FnOnce() -> BodyResult + Send>;
+
+/// A synchronous body that can run once.
+pub struct Given(Mutex<Option<Closure>>);
+
+impl Given {
+    pub(crate) fn new(body: impl FnOnce() -> BodyResult + Send + 'static) -> Self {
+        Self(Mutex::new(Some(Box::new(body))))
+    }
+
+    pub(crate) fn run(&self) -> BodyResult {
+        let body = self.0.lock().take();
+        body.expect("a scenario has no retries and no rounds")()
+    }
+}
+
+impl std::fmt::Debug for Given {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Given").finish_non_exhaustive()
+    }
 }
 
 /// Sets the start options of one node.

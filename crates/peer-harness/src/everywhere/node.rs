@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
 
 use peer_base::diag::location::Location;
-use peer_base::diag::trace::Trace;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::PLACE;
@@ -123,7 +122,7 @@ fn find(job: &Job) -> Option<(&'static Test, RankBody)> {
     let test = TESTS.iter().find(|test| test.module == job.module && test.name == job.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),
-        Body::Here(_) => None,
+        Body::Here(_) | Body::Given(_) => None,
     }
 }
 
@@ -133,16 +132,16 @@ fn failed(text: String) -> RankError {
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
 /// calling thread. Returns the arguments for [`awaits::observed`].
-fn watch(test: &Test) -> (Arc<Notify>, impl Fn(Option<Trace>) + use<>) {
+fn watch(test: &Test) -> (Arc<Notify>, impl Fn(awaits::Suspended) + use<>) {
     let (thread, look) = (OwnThread::current(), Arc::new(Notify::new()));
-    let (say, said) = mpsc::channel();
+    let (say, said) = mpsc::channel::<awaits::Suspended>();
     let (asked, said) = (Arc::clone(&look), Mutex::new(said));
     let place = move || {
         // If the body is blocking its thread, that thread's stack gives the location. Otherwise ask the body's future
         // at which `await` it is suspended.
         let trace = thread.trace().or_else(|| {
             asked.notify_one();
-            said.lock().recv_timeout(PLACE).ok()?
+            said.lock().recv_timeout(PLACE).ok()?.trace()
         });
         trace.map(|trace| trace.path())
     };

@@ -42,9 +42,7 @@ struct Ranks {
 
 /// Runs the body of `test` on all `nodes` until all have passed or one has failed.
 pub(crate) async fn run(test: &'static Test, nodes: &[Peer]) -> Result<(), Problem> {
-    let Some(scope) = scope::scope() else {
-        return Err(Problem::error("the `everywhere` test has no scope"));
-    };
+    let scope = scope::scope();
     let _barriers = OwnBarriers::new(&scope, nodes);
     let mut ranks = Ranks::start(test, nodes, scope);
     while ranks.failed.is_empty() && ranks.next(Deadline::after(UNLIMITED)).await {}

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::sort;
 use peer_report::cause::first_cause::FirstCause;
+use peer_report::cause::node_facts::{NodeFacts, Scene};
 use peer_report::facts::replay::Replay;
+use peer_report::facts::standing::Standing;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_runtime::faults::session::NetworkReport;
@@ -122,26 +124,56 @@ impl AttemptOutcome {
         sort::by_key(&mut self.attempt.output, |line| line.at);
     }
 
+    /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of all peers.
+    pub(crate) fn add_facts(&mut self) {
+        let (until, Self { attempt: Attempt { evidence, problem, output, nodes, .. }, peers, .. }) =
+            (self.seen_at(), self);
+        let (Some(evidence), Some(since), Some(until)) = (evidence, peers.since, until) else { return };
+        let own = peers
+            .all()
+            .map(|peer| Standing { limits: peers.readings.get(peer.name()).cloned(), ..peer.standing(since) });
+        // The test may not use the peers of other tests, so their absence says nothing.
+        let shared = peers.shared.iter().map(|peer| Standing { absence: None, ..peer.standing(since) });
+        let nodes: Vec<_> =
+            own.chain(shared).chain(nodes.all().map(|(node, _)| Standing::of(node.id.clone()))).collect();
+        for request in &mut evidence.hang.requests {
+            let mut ports = nodes.iter().filter(|node| node.id == request.node).flat_map(|node| &node.ports);
+            request.port_name = ports.find(|port| port.number == request.port).and_then(|port| port.name.clone());
+        }
+        let message = problem.as_ref().map_or("", Problem::message);
+        evidence.facts = NodeFacts::of(Scene { nodes: &nodes, output, bands: &peers.bands, message, until });
+    }
+
+    /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time is too late, because
+    /// it is taken after the stacks have been captured.
+    fn seen_at(&self) -> Option<Duration> {
+        let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min()?;
+        Some(earliest.saturating_duration_since(self.peers.since.unwrap_or_else(Instant::now)))
+    }
+
     /// Adds a comment for each peer that was traced, if the tracing may have contributed to the failure.
     pub(crate) fn note_tracing(&mut self) {
         self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
     }
 
+    /// Describes the peers for a test in another process.
+    pub(crate) fn into_attempt(self) -> Attempt {
+        self.finish(false).0
+    }
+
     /// Describes the peers, and lets go of them. Adds the facts for a bundle if the attempt `has_failed`.
     #[cfg_attr(not(feature = "harness"), expect(unused_variables, reason = "there are no bundles"))]
     pub(super) fn finish(mut self, has_failed: bool) -> (Attempt, Contents) {
-        let since = self.peers.since.unwrap_or_else(Instant::now);
-        let time = |at: Instant| at.saturating_duration_since(since);
-        // After a timeout, the recorded failure time is too late, because it is taken after the stacks have been
-        // captured. The snapshots are taken before the stacks.
-        let earliest = self.peers.listed().map(Snapshot::at).chain(self.failed_at).min().map(time);
+        let earliest = self.seen_at();
         self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
-        self.attempt.nodes = self.peers.described();
+        let remote = std::mem::replace(&mut self.attempt.nodes, self.peers.described());
         #[cfg(feature = "harness")]
         if has_failed && bundle::is_wanted() {
             bundle_facts::add(&mut self.attempt, &self.peers, self.contents.files.as_ref(), &self.contents.attachments);
         }
+        self.attempt.nodes.own.extend(remote.own);
+        self.attempt.nodes.of_groups.extend(remote.of_groups);
         (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
     }
 }

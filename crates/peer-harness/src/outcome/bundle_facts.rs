@@ -5,6 +5,7 @@ use std::time::{Instant, SystemTime};
 use peer_inspect::Connection;
 use peer_report::facts::timeline::TestActivity;
 use peer_report::report::Attempt;
+use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::Attachment;
 
 use super::peers::Peers;
@@ -17,6 +18,11 @@ pub(super) fn add(attempt: &mut Attempt, peers: &Peers, files: Option<&Files>, a
     let time = |at: Instant| at.saturating_duration_since(since);
     facts.started = Some(SystemTime::now() - peers.since.map_or(*took, |since| since.elapsed()));
     (facts.stacks, facts.awaits) = (peers.stacks.nodes(), peers.awaits.clone());
+    for hung in peers.all().filter_map(Snapshot::hung_stacks) {
+        if facts.stacks.iter().all(|stacks| stacks.node != hung.node) {
+            facts.stacks.push(hung);
+        }
+    }
     facts.attachments = attachments.iter().map(|(name, _)| name.clone()).collect();
     for Connection { node, port, seen: [first, last], unanswered_since } in peers.stacks.connections() {
         let (at, unanswered) =

@@ -1,26 +1,24 @@
 //! Collects the evidence about a failure from a scope and the snapshots of its peers.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
-use peer_report::cause::evidence::{Call, Evidence, Exit, Panic, Relation, Role, Symptom};
+use peer_report::cause::evidence::{Call, Evidence, Exit, MissedBarrier, Panic, Relation, Role, Symptom};
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
 use peer_report::foreign::client_errors::{self, mentions};
 use peer_report::problem::Problem;
+use peer_report::rank_failure::RankCause;
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
 use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{Scope, UnlinkedExit};
 
 use super::node_panics::NodePanic;
-use super::peers::Peers;
-
-/// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
-const AT_ONCE: Duration = Duration::from_millis(250);
+use super::peers::{AT_ONCE, Peers, missed_barrier};
 
 /// A failed attempt.
 pub(super) struct Failure<'a> {
@@ -39,40 +37,58 @@ impl Failure<'_> {
         // A client's error message may contain the server's address. Sort the requests so that those whose port appears
         // in the message come first.
         sort::by_key(&mut hang.requests, |request| !mentions(text, &format!(":{}", request.port)));
-        let symptom = self.symptom(text);
+        let barrier = missed_barrier(self.scope, self.problem);
+        let symptom = self.symptom(text, barrier.as_ref());
         let (exits, calls) = (self.exits(), self.calls(&hang, text));
         let panics = self.panics(text, &symptom, &exits);
-        let nodes: Vec<_> = self.peers.all().map(Snapshot::id).collect();
-        let until = self.at.saturating_duration_since(self.scope.since());
-        let facts = NodeFacts::of(&self.peers.readings, &nodes, self.output, until);
-        Evidence { symptom, exits, panics, hang, calls, facts, place: self.peers.place.clone() }
+        // The facts follow when the output is complete.
+        Evidence {
+            symptom,
+            exits,
+            panics,
+            hang,
+            calls,
+            barrier,
+            facts: NodeFacts::default(),
+            place: self.peers.place.clone(),
+        }
     }
 
     /// Classifies the failure. `text` is the failure message, which may quote errors from any client library.
-    fn symptom(&self, text: &str) -> Symptom {
+    fn symptom(&self, text: &str, barrier: Option<&MissedBarrier>) -> Symptom {
         let error = self.problem.own_error();
         let is_subject = |name: &str| self.problem.node().is_some_and(|node| node.split('@').next() == Some(name));
-        let is_rank_panic = matches!(self.problem.innermost(), Problem::Rank(failure) if failure.is_panic());
+        let is_of_rank =
+            matches!(self.problem.innermost(), Problem::Rank(it) if it.is_panic() || it.cause == RankCause::Down);
         let unlinked = self.scope.unlinked_exits();
         let mut names: Vec<&str> = self.peers.listed().map(Snapshot::name).collect();
         names.extend(unlinked.iter().map(|it| it.exit.node.as_str()));
         names.retain(|name| is_subject(name) || mentions(text, name));
         sort::by_key(&mut names, |name| !is_subject(name));
+        // The error of a barrier also names the nodes that have arrived.
+        let missing = barrier.map(|barrier| barrier.missing.clone()).filter(|missing| !missing.is_empty());
         Symptom {
-            has_waited: self.problem.is_timeout(),
+            has_waited: self.problem.is_timeout() || barrier.is_some(),
             is_polling: self.scope.lane().polled_until().is_some_and(|until| self.at < until + AT_ONCE),
-            is_barrier: error.is_some_and(|error| error.is_barrier),
+            is_barrier: barrier.is_some() || error.is_some_and(|error| error.is_barrier),
             is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
-            is_explained: error.is_some_and(|error| error.is_of_node) || is_rank_panic && !self.problem.is_timeout(),
+            is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
+                || is_of_rank && !self.problem.is_timeout(),
             is_invalid_history: false,
-            nodes: names.into_iter().map(|name| self.peers.id(name)).collect(),
+            nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }
     }
 
     fn exits(&self) -> Vec<Exit> {
         let linked = self.scope.and_outer().flat_map(|scope| scope.incidents().exits());
-        let linked = linked.filter(|exit| exit.may_explain(self.at)).map(|exit| self.exit(&exit, Relation::Linked));
+        let is_own = |exit: &UnexpectedExit| exit.ending.exit.is_trap() || !self.is_in_teardown(&exit.node, exit.at);
+        let linked: Vec<_> = linked.filter(|exit| exit.may_explain(self.at) && is_own(exit)).collect();
+        // A client whose exits the test ignores often fails first when its server crashes.
+        let has_crash = linked.iter().any(|exit| exit.is_crash() && !exit.is_ignored());
+        let linked = linked.iter().map(|exit| {
+            self.exit(exit, if has_crash && exit.is_ignored() { Relation::Expected } else { Relation::Linked })
+        });
         let relation = |unlinked: &UnlinkedExit| match unlinked.may_explain(self.at) {
             false => Relation::Expected,
             true if self.peers.all().any(|peer| peer.name() != unlinked.exit.node) => Relation::Unlinked,
@@ -82,6 +98,11 @@ impl Failure<'_> {
         let mut all: Vec<_> = linked.chain(unlinked.map(|it| self.exit(&it.exit, relation(&it)))).collect();
         sort::by_key(&mut all, |exit| std::cmp::Reverse(exit.before));
         all
+    }
+
+    /// Whether an event may follow from the guards that the failing test has dropped.
+    fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
+        self.problem.is_seen_late() && self.scope.incidents().is_in_teardown(node, at)
     }
 
     fn exit(&self, exit: &UnexpectedExit, relation: Relation) -> Exit {
@@ -108,7 +129,8 @@ impl Failure<'_> {
             // A line of output gets its timestamp when the origin reads it, which may be only after the node has
             // exited. A panic can thus appear to be later than the failure that it caused. So treat every panic on a
             // node that has exited as earlier than the failure.
-            let is_earlier = panic.at <= self.at || exits.iter().any(|exit| exit.node == node);
+            let is_earlier = panic.at <= self.at && !self.is_in_teardown(&panic.node, panic.at)
+                || exits.iter().any(|exit| exit.node == node);
             if !is_earlier || panic.location == own || mentions(text, &panic.location) || is_abort_notice(panic) {
                 return None;
             }
@@ -133,7 +155,8 @@ impl Failure<'_> {
                 None => (raised_at, None),
             };
             let lacks_backtrace = caller.lacks_backtrace;
-            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role })
+            let replies = self.peers.panics.replies_after(panic);
+            Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role, replies })
         };
         printed.iter().enumerate().filter_map(panic).collect()
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use peer_base::diag::location::Location;
 use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
-use peer_runtime::api::incident::{Incident, Judged};
+use peer_runtime::api::incident::{Dropped, Incident, Judged};
 use peer_runtime::api::unexpected_exit::UnexpectedExit;
 use peer_runtime::api::verdict::Judgement;
 use peer_runtime::api::warning::Warning;
@@ -47,13 +47,16 @@ impl Consequences {
         let problem = if crashes.is_empty() {
             forbidden(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
-            let exit = |it: Judged| if let Incident::Exit(exit) = it.incident { Some(exit) } else { None };
-            let mut exits: Vec<Arc<_>> = crashes.drain(..).filter_map(exit).collect();
-            sort::by_key(&mut exits, |exit| exit.at);
-            let crash = |exit: Arc<UnexpectedExit>| Crash {
+            let exit =
+                |it: Judged| if let Incident::Exit(exit) = it.incident { Some((exit, it.dropped)) } else { None };
+            let mut exits: Vec<_> = crashes.drain(..).filter_map(exit).collect();
+            sort::by_key(&mut exits, |(exit, _)| exit.at);
+            let crash = |(exit, dropped): (Arc<UnexpectedExit>, Option<Dropped>)| Crash {
                 text: exit.to_string(),
                 location: exit.location().cloned(),
                 was_stopping: exit.was_stopping(),
+                has_hung: exit.has_hung(),
+                dropped: dropped.map(|dropped| dropped.to_string()),
             };
             Some(Problem::UnnoticedCrash(exits.into_iter().map(crash).collect()))
         };
@@ -100,7 +103,8 @@ fn is_missing_in_report(judged: &Judged) -> bool {
         Incident::Printed(printed) => {
             !printed.is_fatal.load(Ordering::Acquire) && printed.report().is_some_and(|it| it.kind != Kind::Panic)
         }
-        _ => matches!(judged.kind(), Some(Warning::Child | Warning::Inspection | Warning::Answer)),
+        _ if matches!(judged.dropped, Some(Dropped::Server(_))) => true,
+        _ => matches!(judged.kind(), Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)),
     }
 }
 
@@ -143,7 +147,7 @@ mod tests {
         for number in (0..faults).chain(0..faults) {
             incidents.raise(Doubt::NoTraffic(number.to_string()));
         }
-        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended });
+        incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended, place: None });
         Consequences::of(incidents.settle(|_| false), ended)
     }
 

@@ -13,6 +13,7 @@ use peer_base::util::timeouts::Deadline;
 use peer_inspect::Stacks;
 use peer_node::diag::panic::{self, LIST, Listed};
 use peer_report::facts::line::Line;
+use peer_report::facts::timeline::ActivityKind;
 use peer_report::foreign::printed_panic;
 use peer_runtime::diag::foreign::crashes::Report;
 use peer_runtime::origin::Snapshot;
@@ -45,13 +46,19 @@ pub(crate) struct NodePanics {
     /// For each panic inside a library: the node name, the panic's location, and the location of the call in the user's
     /// code.
     callers: Vec<(String, String, Location)>,
+    /// Numbers of calls and requests that the nodes have answered, each with a time after which they did.
+    replies: Vec<(Instant, usize)>,
 }
 
 impl NodePanics {
     /// Asks the nodes that are still running for their panics.
-    pub(super) fn ask<'a>(scope: &Scope, peers: impl Iterator<Item = &'a Snapshot>, deadline: Deadline) -> Self {
+    pub(super) fn ask<'a>(
+        scope: &Scope,
+        peers: impl Iterator<Item = &'a Snapshot> + Clone,
+        deadline: Deadline,
+    ) -> Self {
         let (mut all, printed) = (Self::default(), printed(scope));
-        for peer in peers {
+        for peer in peers.clone() {
             let (node, asked) = (peer.name(), SystemTime::now());
             let list = peer.backtrace(LIST, Deadline::after(PANIC_LIST.min(deadline.left())));
             let mut numbers = Vec::new();
@@ -83,7 +90,20 @@ impl NodePanics {
                 }
             }
         }
+        if !all.of_test(scope, false).is_empty() {
+            let pids: Vec<_> = peers.clone().filter_map(Snapshot::local_pid).collect();
+            all.replies =
+                peer_inspect::replies(&pids, &peers.clone().filter_map(Snapshot::probed_port).collect::<Vec<_>>());
+            let calls =
+                peers.flat_map(|peer| peer.activities(scope.since())).filter(|it| it.kind == ActivityKind::Call);
+            all.replies.extend(calls.map(|call| (scope.since() + call.at, 1)));
+        }
         all
+    }
+
+    /// Returns how many calls and requests the nodes are known to have answered after `panic`.
+    pub(super) fn replies_after(&self, panic: &NodePanic) -> usize {
+        self.replies.iter().filter(|(since, _)| *since >= panic.at).map(|(_, count)| count).sum()
     }
 
     /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error

@@ -1,22 +1,28 @@
 //! The peers of an attempt, as a report shows them.
 
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::{Deadline, QUESTIONS};
 use peer_inspect::{Functions, Stacks, Watch};
 use peer_node::protocol::registry;
+use peer_report::cause::evidence::MissedBarrier;
 use peer_report::cause::node_facts::Readings;
 use peer_report::facts::description::Description;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
+use peer_report::foreign::client_errors::mentions_timeout;
 use peer_report::problem::Problem;
 use peer_report::report::Nodes;
 use peer_runtime::origin::Snapshot;
 use peer_runtime::os;
-use peer_runtime::scope::Scope;
+use peer_runtime::scope::{self, Dropping, Scope, View};
 
 use super::node_panics::NodePanics;
+
+/// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
+pub(super) const AT_ONCE: Duration = Duration::from_millis(250);
 
 /// The peers as they were when the attempt ended.
 #[derive(Clone, Default)]
@@ -43,6 +49,32 @@ pub(crate) struct Peers {
     pub(crate) awaits: Vec<RunningFunction>,
 }
 
+/// The peers as they were before a guard ended one of them.
+struct BeforeDrop {
+    peers: Peers,
+    at: Instant,
+    is_inspected: bool,
+}
+
+/// The failure for which the peers are inspected.
+struct Moment {
+    failed_at: Instant,
+    /// Whether to ask the nodes where their async functions wait.
+    with_awaits: bool,
+    is_interrupted: bool,
+    /// Whether the failure may be the time-out of a client's request that has ended long before.
+    may_be_late: bool,
+}
+
+impl Moment {
+    fn of(scope: &Scope, problem: &Problem) -> Self {
+        let with_awaits = problem.is_timeout() || scope.and_outer().any(|it| !it.barriers().missed().is_empty());
+        let is_interrupted = matches!(problem, Problem::Interrupted);
+        let may_be_late = problem.is_timeout() && !problem.is_abandoned() && problem.own_error().is_none();
+        Self { failed_at: problem.at(), with_awaits, is_interrupted, may_be_late }
+    }
+}
+
 impl Peers {
     /// Takes a snapshot of the peers of this scope and of the groups around it.
     pub(crate) fn of(scope: &Scope) -> Self {
@@ -55,19 +87,54 @@ impl Peers {
     /// Like [`of`](Self::of), but after a failure it also captures the peers' stacks, because the cause may be on
     /// another node.
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
-        let is_failure = |problem: &&Problem| !problem.is_skip();
-        let Some(problem) = problem.filter(is_failure) else { return Self::of(scope) };
+        let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
+        let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
+        let now = || Self::inspected(scope, Moment::of(scope, problem));
+        // A helper that owns the guard may have returned its error to a caller that panics.
+        let is_all_dropped =
+            || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
+        let is_at_failure = |before: &Arc<BeforeDrop>| {
+            problem.is_seen_late() || problem.at() <= before.at || before.is_inspected && is_all_dropped()
+        };
+        match before.filter(is_at_failure) {
+            Some(before) if before.is_inspected => before.peers.clone(),
+            Some(before) => Self { own: before.peers.own.clone(), ..now() },
+            None => now(),
+        }
+    }
+
+    fn inspected(scope: &Scope, Moment { failed_at, with_awaits, is_interrupted, may_be_late }: Moment) -> Self {
         let readings = Self::of(scope).read_limits();
         let deadline = Deadline::after(QUESTIONS);
-        let peers = Self::sampled(scope, problem.is_timeout(), deadline);
+        let peers = Self::sampled(scope, with_awaits, deadline);
         let left = deadline.left();
-        peers.stacks.inspect(problem.at(), matches!(problem, Problem::Interrupted), &peers.functions());
+        peers.stacks.inspect(may_be_late.then(|| scope.since()), failed_at, is_interrupted, &peers.functions());
         Self { panics: NodePanics::ask(scope, peers.all(), Deadline::after(left)), readings, ..peers }
+    }
+
+    /// Records the peers before a guard ends one of them. The test may be returning an error, but may also pass. So the
+    /// slow inspection needs a sign of trouble.
+    fn before_drop(Dropping { scope, is_failing, is_first_server, earlier }: Dropping<'_>) -> Option<View> {
+        let is_inspected = |view: &View| view.downcast_ref::<BeforeDrop>().is_some_and(|it| it.is_inspected);
+        if let Some(earlier) = earlier.filter(is_inspected) {
+            return Some(earlier);
+        }
+        let at = Instant::now();
+        scope::settle(scope);
+        let peers = Self::of(scope);
+        let has_calls = !peers.functions().in_flight.is_empty();
+        let has_polled = scope.lane().polled_until().is_some_and(|until| at < until + AT_ONCE);
+        let pids: Vec<_> = peers.all().filter_map(|peer| peer.process()?.1).collect();
+        let is_inspected = is_failing || has_calls || has_polled || peer_inspect::may_hang(&pids);
+        let moment = Moment { failed_at: at, with_awaits: has_calls, is_interrupted: false, may_be_late: true };
+        let peers = if is_inspected { Self::inspected(scope, moment) } else { peers };
+        (is_inspected || is_first_server).then(|| Arc::new(BeforeDrop { peers, at, is_inspected }) as View)
     }
 
     /// Monitors the connections to the peers until the returned `Watch` is dropped, so that [`after`](Self::after) can
     /// report the requests that are unanswered.
     pub(crate) fn watch(scope: &Scope) -> Watch {
+        scope::look_before_drops(Self::before_drop);
         let scope = scope.clone();
         Watch::start(move || scope.and_outer().flat_map(Scope::peers).filter_map(|peer| peer.process()?.1).collect())
     }
@@ -77,7 +144,7 @@ impl Peers {
     #[cfg(feature = "harness")]
     pub(crate) fn looked_at(scope: &Scope, with_awaits: bool, deadline: Deadline) -> Self {
         let peers = Self::sampled(scope, with_awaits, deadline);
-        peers.stacks.inspect(Instant::now(), false, &peers.functions());
+        peers.stacks.inspect(None, Instant::now(), false, &peers.functions());
         peers
     }
 
@@ -116,7 +183,7 @@ impl Peers {
         self.listed().find(|peer| peer.name() == name).map_or_else(|| NodeId::named(name), Snapshot::id)
     }
 
-    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> + Clone {
         self.own.iter().chain(&self.of_groups)
     }
 
@@ -150,6 +217,14 @@ impl Peers {
         let all = |peers: &[Snapshot]| peers.iter().map(|peer| described(peer, &running)).collect();
         Nodes { own: all(&self.own), of_groups: all(&self.of_groups), shared: all(&self.shared) }
     }
+}
+
+/// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
+pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
+    let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
+    let named = |barrier: MissedBarrier| Some((text.find(&format!("barrier `{}` failed", barrier.name))?, barrier));
+    let missed = scope.and_outer().flat_map(|scope| scope.barriers().missed());
+    missed.filter_map(named).min_by_key(|(at, _)| *at).map(|(_, barrier)| barrier)
 }
 
 /// Describes a peer. Adds the current source location to each call in flight, and lists the functions that were started

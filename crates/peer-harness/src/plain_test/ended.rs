@@ -108,8 +108,8 @@ pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     // The portable back end does not learn the exit status.
     let why = if peer_base::os::IS_LINUX_BACKEND { "the run failed" } else { "a test may have failed" };
     let text = format!(
-        "{why}, so the plain tests without a report keep their directories in {}; to get a report for a test \
-         that returned an error, run that test alone with `--exact`",
+        "{why}, so the plain tests without a report keep their directories in {}; to get a report for such a test \
+         that has failed, run it alone with `--exact`",
         parent.display()
     );
     report::print_note("", &Note::Problem(text));
@@ -150,6 +150,7 @@ impl Ended {
         match crash {
             Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
             Some(Problem::Warned { .. }) => {}
+            Some(_) if reports.last().is_some_and(PlainReport::explains_error) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
             Some(crash) if !outcome.attempt.has_proof() => {

@@ -41,6 +41,7 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
         outcome.diagnose(scope, at);
     }
     outcome.add_shared_output(scope);
+    outcome.add_facts();
     outcome.attempt.comments.splice(0..0, scope.comments());
     nemesis::add_evidence(&mut outcome, scope);
     outcome

@@ -35,6 +35,12 @@ pub(super) enum Role {
     Unknown,
 }
 
+impl Role {
+    pub(super) fn is_test(self) -> bool {
+        matches!(self, Self::Test | Self::PresumedTest)
+    }
+}
+
 /// The first matching rule wins.
 pub(super) fn decide(facts: Facts) -> Role {
     let Facts { libtest, is_named_like_test, is_called_by_libtest, has_peer_tests } = facts;

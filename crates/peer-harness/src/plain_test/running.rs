@@ -1,35 +1,48 @@
 //! One plain test, from its first use of this crate until its thread ends.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
+use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
-use peer_runtime::scope::{Occasion, Scope};
+use peer_runtime::scope::{self, Occasion, Scope};
 
 use super::ended::{self, Ended};
+use super::hang::Alarm;
 use super::{evidence, thread};
 use crate::event::Note;
 use crate::outcome::{Consequences, Peers};
-use crate::report::{Libtest, PlainReport};
+use crate::report::{Forwarded, Libtest, PlainReport};
 use crate::{ending, outcome, report};
 
-/// The maximum number of panics per test that are reported immediately. A test that catches its panics may panic any
-/// number of times.
+/// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
+/// test that catches its panics may panic any number of times.
 const REPORTS: usize = 3;
 
 pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
-    /// The reports of the test's panics, oldest first.
-    reports: Vec<PlainReport>,
-    /// The test's most recent failure, if it has not been reported yet.
-    unreported: Option<Problem>,
-    watch: Option<Watch>,
+    state: Mutex<State>,
+    /// Whether the output of the peers is still to be printed when the test has returned.
+    holds_output: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
     /// that serve the peers.
     pid: u32,
+}
+
+#[derive(Default)]
+struct State {
+    /// The reports of the test's failures, oldest first.
+    reports: Vec<PlainReport>,
+    /// How many of them are of other threads than the test's own.
+    of_threads: usize,
+    /// The test's most recent failure, if it has not been reported yet.
+    unreported: Option<Problem>,
+    forwarded: Option<Forwarded>,
+    watchers: Option<(Watch, Alarm)>,
 }
 
 /// The state that is shared with the scope's crash listener. When a peer with `PeerDown::Crash` goes down, the listener
@@ -43,30 +56,47 @@ struct Link {
 }
 
 impl PlainTest {
-    /// Begins the test `name`, and makes the calling thread enter the test's scope permanently.
-    pub(super) fn begin(name: String) -> Self {
-        let show = Libtest::default().is_live().then(|| report::live_sink().show(&name));
+    /// Begins the test `name`. If its return `is_observed`, the output of its peers is held back until then.
+    pub(super) fn begin(name: String, is_observed: bool) -> Self {
+        let live = Libtest::default().is_live().then(|| report::live_sink().show(&name));
+        let forwarded = (live.is_none() && !is_observed).then(Forwarded::start).flatten();
+        let show = live.or_else(|| forwarded.as_ref().map(Forwarded::show));
         let link = Arc::<Mutex<Link>>::default();
         let listener = {
             let (link, name) = (Arc::clone(&link), name.clone());
             move |report| take_down(&link, &name, report)
         };
+        let holds_output = AtomicBool::new(show.is_none());
         let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
         link.lock().scope = Some(scope.clone());
-        scope.enter_for_good();
         ending::plain_test_began(&scope);
-        let (watch, pid) = (Some(Peers::watch(&scope)), std::process::id());
-        Self { scope, link, reports: Vec::new(), unreported: None, watch, pid }
+        let state = State { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..State::default() };
+        Self { scope, link, state: Mutex::new(state), holds_output, pid: std::process::id() }
     }
 
     pub(super) fn scope(&self) -> &Scope {
         &self.scope
     }
 
-    /// Reports a panic on the test's thread. This happens before the thread unwinds, while the peers are still running.
-    pub(super) fn panicked(&mut self, problem: Problem) {
-        if self.reports.len() == REPORTS || self.pid != std::process::id() {
-            return self.may_have_failed(problem);
+    fn is_forked(&self) -> bool {
+        self.pid != std::process::id()
+    }
+
+    /// Reports a panic or a returned error, on the test's own thread or on another one. After a panic, this happens
+    /// before the thread unwinds, while the peers are still running.
+    pub(super) fn failed(&self, problem: Problem, is_own_thread: bool) {
+        if self.is_forked() {
+            return;
+        }
+        let mut state = self.state.lock();
+        let is_passed_on = |message: &str| PASSES_PANIC_ON.iter().any(|part| message.contains(part));
+        if state.of_threads > 0 && problem.panic_message().is_some_and(is_passed_on) {
+            return;
+        }
+        let earlier = if is_own_thread { state.reports.len() - state.of_threads } else { state.of_threads };
+        if earlier == REPORTS || state.watchers.is_none() {
+            state.unreported = Some(problem);
+            return;
         }
         let scope = self.scope.clone();
         let report = threads::run_apart("peer-report", move || {
@@ -74,15 +104,57 @@ impl PlainTest {
             report::flush_live();
             Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
         });
-        self.unreported = None;
+        state.unreported = None;
         if let Some(report) = report.flatten() {
+            state.forwarded.iter().for_each(Forwarded::flush);
             report.print_captured();
-            self.reports.push(report);
+            state.reports.push(report);
+            state.of_threads += usize::from(!is_own_thread);
         }
     }
 
-    pub(super) fn may_have_failed(&mut self, problem: Problem) {
-        self.unreported = Some(problem);
+    pub(super) fn may_have_failed(&self, problem: Problem) {
+        self.scope.end_teardown();
+        self.state.lock().unreported = Some(problem);
+    }
+
+    /// Waits until the forwarded output so far is in the test's captured output.
+    pub(super) fn flush(&self) {
+        if let Some(state) = self.state.try_lock().filter(|_| !self.is_forked()) {
+            state.forwarded.iter().for_each(Forwarded::flush);
+        }
+    }
+
+    /// Prints the output of the peers into the test's captured output, unless a report has done so. A test can fail
+    /// without a sign, for example by returning `ExitCode::FAILURE`.
+    pub(super) fn print_unreported_output(&self) {
+        // Later calls come from spawns in the destructors of thread-locals, which may hold the locks of a peer.
+        let is_first = self.holds_output.swap(false, Ordering::SeqCst);
+        let state = self.state.try_lock().filter(|_| is_first && !self.is_forked());
+        if state.as_ref().is_some_and(|state| state.reports.is_empty()) {
+            scope::read_output(&self.scope);
+            let lines: Vec<_> = self.scope.output(&[], false).iter().map(ToString::to_string).collect();
+            (!lines.is_empty()).then(|| report::print_captured(&lines.join("\n")));
+        }
+    }
+
+    /// Ends the test, whose thread is exiting.
+    pub(super) fn end(&self) {
+        if self.is_forked() {
+            // Leak the state. Dropping the `Watch` would acquire a lock that the I/O thread uses, and that thread does
+            // not exist in the child.
+            return std::mem::forget(self.state.try_lock().map(|mut state| std::mem::take(&mut *state)));
+        }
+        self.scope.end_teardown();
+        ending::plain_test_ended(&self.scope);
+        let (scope, link, state) =
+            (self.scope.clone(), Arc::clone(&self.link), std::mem::take(&mut *self.state.lock()));
+        // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
+        // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
+        threads::run_apart("peer-test-end", move || {
+            let State { reports, unreported, watchers: _watchers, .. } = { state };
+            ended::add(end(scope, &link, reports, unreported));
+        });
     }
 }
 
@@ -95,27 +167,6 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
     link.crash.get_or_insert(report);
     if let Some(scope) = link.scope.clone() {
         io_thread::spawn(async move { scope.end("a linked peer went down").await });
-    }
-}
-
-impl Drop for PlainTest {
-    fn drop(&mut self) {
-        if self.pid != std::process::id() {
-            // In a forked child, leak the `Watch`. Dropping it would acquire a lock that the I/O thread uses, and that
-            // thread does not exist in the child.
-            let _leaked = std::mem::ManuallyDrop::new(self.watch.take());
-            return;
-        }
-        ending::plain_test_ended(&self.scope);
-        let (scope, link) = (self.scope.clone(), Arc::clone(&self.link));
-        let (reports, problem) = (std::mem::take(&mut self.reports), self.unreported.take());
-        // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
-        // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
-        let watch = self.watch.take();
-        threads::run_apart("peer-test-end", move || {
-            let _watch = watch;
-            ended::add(end(scope, &link, reports, problem));
-        });
     }
 }
 

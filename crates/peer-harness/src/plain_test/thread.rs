@@ -23,18 +23,39 @@ static LIBTEST: LazyLock<Libtest> = LazyLock::new(|| match () {
 
 /// Returns the role of the calling thread.
 pub(super) fn role() -> Role {
-    let current = std::thread::current();
-    let name = current.name().filter(|name| is_path(name));
+    role_of(std::thread::current().name(), is_in_test)
+}
+
+/// Returns the role of another thread, which the main thread has started.
+pub(super) fn role_of_founder(name: Option<&str>) -> Role {
+    role_of(name, knows_libtest)
+}
+
+fn role_of(name: Option<&str>, is_called_by_libtest: impl FnOnce() -> bool) -> Role {
+    let name = name.filter(|name| is_path(name));
     match name {
         Some("main") => Role::Unknown,
         Some(name) if is_selected(name) => Role::Test,
         _ => decide(Facts {
             libtest: *LIBTEST,
             is_named_like_test: name.is_some(),
-            is_called_by_libtest: name.is_some() && is_caller(&CALLER),
+            is_called_by_libtest: name.is_some() && is_called_by_libtest(),
             has_peer_tests: is_test_executable(),
         }),
     }
+}
+
+/// Whether libtest's call of a test is on the stack of the calling thread.
+pub(super) fn is_in_test() -> bool {
+    is_caller(&CALLER)
+}
+
+pub(super) fn knows_libtest() -> bool {
+    CALLER.exist()
+}
+
+pub(super) fn may_have_libtest() -> bool {
+    *LIBTEST != Libtest::Absent
 }
 
 /// Whether the calling thread is currently printing the error that its test has returned. Returns true if that cannot

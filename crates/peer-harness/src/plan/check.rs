@@ -15,7 +15,42 @@ pub(crate) fn problems(suite: &Branch) -> Vec<String> {
     check_places(&mut problems);
     check_branch(suite, &[], &[], &mut problems);
     check_networks(suite, &mut problems);
+    check_shared(suite, &[], false, &mut problems);
     problems
+}
+
+/// Rejects what the process of a `shared` init hook cannot have: a network, and the fixtures of other processes. `local`
+/// lists those fixtures.
+fn check_shared(branch: &Branch, local: &[Kind], has_network: bool, problems: &mut Vec<String>) {
+    let (has_network, own) = (has_network || branch.group.network, branch.init.and_then(Hook::provides));
+    let mut inside: Vec<_> = local.iter().copied().filter(|kind| own.is_none_or(|own| own.id() != kind.id())).collect();
+    if let Some(init) = branch.init.filter(|_| branch.is_shared()) {
+        if has_network {
+            problems.push(format!(
+                "`{}` ({}) is `shared`, so its nodes cannot join a test network: remove `shared` or `network`",
+                init.path(),
+                init.place
+            ));
+        }
+        for (hook, local) in [(init, local)].into_iter().chain(branch.end.map(|end| (end, &inside[..]))) {
+            let required = hook.requires.iter().filter_map(|required| required.fixture());
+            problems.extend(required.filter(|kind| local.iter().any(|it| it.id() == kind.id())).map(|kind| {
+                format!(
+                    "`{}` ({}) runs in the process of a `shared` hook, so it cannot take `&{kind}`: add `shared` to the \
+                     hook that returns that fixture",
+                    hook.path(),
+                    hook.place
+                )
+            }));
+        }
+    } else {
+        inside.extend(own);
+    }
+    for item in &branch.items {
+        if let Item::Group(inner) = item {
+            check_shared(inner, &inside, has_network, problems);
+        }
+    }
 }
 
 /// Rejects tests and hooks that take a `Net` parameter but have no network.

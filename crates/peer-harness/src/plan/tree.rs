@@ -36,6 +36,12 @@ impl Branch {
         suite
     }
 
+    /// Builds a plan that has only `test`, without any hook.
+    pub(crate) fn alone(test: &'static Test) -> Self {
+        let items = vec![Item::Test(test)];
+        Self { group: &Group::DEFAULT, init: None, end: None, init_case: None, end_case: None, items }
+    }
+
     fn new(group: &'static Group) -> Self {
         let find = |moment: Moment| {
             HOOKS.iter().find(|hook| hook.moment == moment && (moment.is_of_suite() || hook.module == group.module))
@@ -91,9 +97,19 @@ impl Branch {
         holds(self) || self.items.iter().any(|item| matches!(item, Item::Group(inner) if inner.any(holds)))
     }
 
-    /// Whether the group is a sequence or has hooks. Stock libtest supports neither.
-    pub(crate) fn needs_plan(&self) -> bool {
-        self.group.sequence || [self.init, self.end, self.init_case, self.end_case].iter().any(Option::is_some)
+    /// Whether the init hook runs once for the whole run, in a process of its own.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.init.is_some_and(|init| init.shared.is_some())
+    }
+
+    /// The groups from this one down to the group of the init hook `init`. Empty if no test needs that hook.
+    pub(crate) fn down_to(&self, init: &Hook) -> Vec<&Self> {
+        if self.init.is_some_and(|own| std::ptr::eq(own, init)) {
+            return vec![self];
+        }
+        let inner = self.items.iter().filter_map(|item| if let Item::Group(inner) = item { Some(inner) } else { None });
+        let found = inner.map(|inner| inner.down_to(init)).find(|path| !path.is_empty());
+        found.map(|path| [vec![self], path].concat()).unwrap_or_default()
     }
 }
 
@@ -110,16 +126,19 @@ impl Item {
 pub(crate) fn before_in_sequence(test: &Test) -> usize {
     let Some(sequence) = around(test).into_iter().find(|group| group.sequence) else { return 0 };
     let before = declare::tests().into_iter().take_while(|other| !std::ptr::eq(*other, test));
-    before.filter(|other| other.ignore.is_none() && is_in(other.module, sequence.module)).count()
+    before.filter(|other| other.ignore.is_none() && sequence.contains(other.module)).count()
 }
 
 /// The groups around a test, outermost first.
 fn around(test: &Test) -> Vec<&'static Group> {
-    let mut around: Vec<_> = GROUPS.iter().filter(|group| is_in(test.module, group.module)).collect();
+    let mut around: Vec<_> =
+        GROUPS.iter().filter(|group| !group.module.is_empty() && group.contains(test.module)).collect();
     sort::by_key(&mut around, |group| group.module.len());
     around
 }
 
-fn is_in(module: &str, group: &str) -> bool {
-    module.strip_prefix(group).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
+/// The paths of all tests of this executable that a whole run has in `group`.
+pub(crate) fn members(group: &Group, with_ignored: bool) -> Vec<String> {
+    let is_member = |test: &&Test| group.contains(test.module) && (with_ignored || test.ignore.is_none());
+    declare::TESTS.iter().filter(is_member).map(Test::path).collect()
 }

@@ -20,7 +20,7 @@ use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::{bundle, running};
 
 /// The maximum length of a headline in a list of failed tests, in bytes.
-const HEADLINE: usize = 500;
+const HEADLINE: usize = 1_500;
 
 /// Writes the bundles of a run.
 #[derive(Default)]
@@ -125,6 +125,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let headline = if fails { result.headline.clone() } else { skip_reason(&report.verdict).unwrap_or_default() };
     let headline =
         if headline.len() > HEADLINE { format!("{} …", truncate::start(&headline, HEADLINE)) } else { headline };
+    let (fact, cause) = if fails { (result.first_fact(), result.cause_key()) } else { (None, None) };
     let entry = index::IndexEntry {
         name: &report.name,
         verdict: if is_retry && report.verdict.is_ok() { "flaky" } else { result_json::words(&report.verdict).1 },
@@ -132,6 +133,8 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         is_retry,
         took: result.last.took,
         headline: &Palette::Plain.sanitize(&headline),
+        fact: &Palette::Plain.sanitize(fact.as_deref().unwrap_or_default()),
+        cause: &Palette::Plain.sanitize(truncate::start(cause.as_deref().unwrap_or_default(), HEADLINE)),
         page: result.last.bundle.page.as_deref(),
     };
     // Report a failure to update the index only if the attempt has a bundle, which the index should link to. For an

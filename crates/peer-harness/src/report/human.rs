@@ -9,6 +9,7 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, round, word};
 use peer_report::verdict::TestVerdict;
 
+use super::length;
 use super::message::Message;
 use super::terminal::Terminal;
 use crate::event::{Event, Summary};
@@ -75,10 +76,14 @@ impl Human {
             terminal.print(&format!("test {name} ... {word}{round}{time}\n"));
         }
         if verdict.fails() {
-            self.failures.push((name.clone(), palette.sanitize(&result.failure(palette)).into_owned()));
+            self.failures
+                .push((name.clone(), palette.sanitize(&length::for_terminal(report).failure(palette)).into_owned()));
         }
         if let TestVerdict::Flaky { attempt } = verdict {
-            self.flaky.push(format!("    {name} (passed on attempt {attempt})\n{}", result.earlier_text(8)));
+            self.flaky.push(format!(
+                "    {name} (passed on attempt {attempt})\n{}",
+                length::for_terminal(report).earlier_text(8)
+            ));
         }
     }
 

@@ -10,10 +10,10 @@ use std::io::{self, IsTerminal};
 use peer_base::util::timeouts::debugged;
 use peer_base::util::{sanitize, setting};
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, round};
+use peer_report::render::result::round;
 use peer_report::verdict::ShouldPanic;
 
-use super::{plain, uncaptured};
+use super::{length, plain, uncaptured};
 use crate::event::Event;
 use crate::outcome::Finished;
 use crate::report::notes;
@@ -38,22 +38,37 @@ fn palette_of_reports() -> Palette {
     Palette::colored_if(io::stdout().is_terminal() && io::stderr().is_terminal() && has_colors && !is_refused)
 }
 
+/// Where the reports go.
+#[derive(Default)]
+pub(crate) enum Destination {
+    /// Into libtest's section about the calling thread's test.
+    #[default]
+    Captured,
+    /// To standard error. After an interrupt, the signal ends the process before libtest would print that section.
+    Uncaptured,
+    /// Into this text, for a runner that prints it.
+    Text(String),
+}
+
 /// Prints the events of one test. All printing happens on the calling thread.
 #[derive(Default)]
 pub(crate) struct Libtest {
     under_nextest: bool,
     /// The failure reason to print for nextest, if no panic message already shows it.
     headline: Option<String>,
-    /// Whether the run was interrupted. If so, reports bypass libtest's capture. The signal ends the process before
-    /// libtest would print the captured output.
-    is_interrupted: bool,
+    pub(crate) destination: Destination,
     #[cfg(feature = "harness")]
     bundles: super::bundle::Bundles,
 }
 
 impl Libtest {
-    pub(crate) fn new(under_nextest: bool) -> Self {
-        Self { under_nextest, ..Self::default() }
+    pub(crate) fn new(under_nextest: bool, destination: Destination) -> Self {
+        Self { under_nextest, destination, ..Self::default() }
+    }
+
+    /// Whether libtest runs ignored tests.
+    pub(crate) fn runs_ignored() -> bool {
+        has_argument(&["--ignored", "--include-ignored"])
     }
 
     /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
@@ -71,7 +86,9 @@ impl Libtest {
         match event {
             // While a node is being debugged, write directly to standard error, because libtest may capture
             // `eprintln!`.
-            Event::Output { label, line, .. } if debugged().is_some() => {
+            Event::Output { label, line, .. }
+                if debugged().is_some() || matches!(self.destination, Destination::Text(_)) =>
+            {
                 plain::print(&notes::live(label.as_deref(), &line))
             }
             Event::Output { label, line, .. } => {
@@ -82,7 +99,7 @@ impl Libtest {
             Event::UnitWaiting { name, kind, wait } => {
                 plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
             }
-            Event::Interrupted => self.is_interrupted = true,
+            Event::Interrupted => self.destination = Destination::Uncaptured,
             #[cfg(feature = "harness")]
             Event::Retried(finished) => self.bundles.retried(*finished),
             Event::UnitFinished { mut finished, .. } => self.finished(&mut finished),
@@ -110,7 +127,7 @@ impl Libtest {
                 .map(|line| notes::live(last.labels.of(&line.node), &line.to_string()))
                 .for_each(|line| self.print(Palette::Plain, &line));
         }
-        let result = Rendered::of(report);
+        let result = length::for_terminal(report);
         for (at, earlier) in result.earlier.iter().enumerate() {
             self.print(
                 Palette::Plain,
@@ -132,19 +149,21 @@ impl Libtest {
             let page = result.last.bundle.page.iter().map(|page| format!("its bundle: {}", page.display()));
             return page.for_each(|page| self.print(Palette::Plain, &page));
         }
-        let palette = palette_of_reports();
+        let palette =
+            if matches!(self.destination, Destination::Captured) { palette_of_reports() } else { Palette::Plain };
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
         self.print(palette, &(cause + &result.details.text(palette)));
         self.headline = result.reason_for_nextest().or(self.headline.take());
     }
 
-    /// Prints `text` with `eprintln!`, so that libtest captures it. After an interrupt, prints it uncaptured.
     #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
-    fn print(&self, palette: Palette, text: &str) {
-        if self.is_interrupted {
-            return plain::print(text.trim_end());
+    fn print(&mut self, palette: Palette, text: &str) {
+        let text = palette.sanitize(text.trim_end());
+        match &mut self.destination {
+            Destination::Captured => eprintln!("{}", sanitize::for_job(&text)),
+            Destination::Uncaptured => plain::print(&text),
+            Destination::Text(all) => all.extend([&sanitize::for_job(&text), "\n"]),
         }
-        eprintln!("{}", sanitize::for_job(&palette.sanitize(text.trim_end())));
     }
 }
 

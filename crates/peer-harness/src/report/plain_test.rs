@@ -2,11 +2,12 @@
 //! later, once the run is known to have failed.
 
 use peer_base::util::sanitize;
+use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
 
-use super::plain;
+use super::{length, plain};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::report::notes;
 use crate::runner;
@@ -27,7 +28,7 @@ impl PlainReport {
             super::bundle::add_comments(&mut finished.report, problem);
         }
         let mut report = finished.report;
-        let result = Rendered::of(&report);
+        let result = length::for_terminal(&report);
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
         for attempt in &mut report.attempts {
@@ -36,6 +37,11 @@ impl PlainReport {
             attempt.bundle.page = bundle.page;
         }
         Self { report, text }
+    }
+
+    /// Whether the test has returned an error, so that libtest shows this report, and the report names a defect.
+    pub(crate) fn explains_error(&self) -> bool {
+        self.report.decisive().is_some_and(|it| matches!(it.problem, Some(Problem::Returned(_))) && it.has_proof())
     }
 
     /// Prints the report so that libtest captures it. Must be called on the test's thread.

@@ -3,14 +3,16 @@
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};
+use std::time::Duration;
 
 use peer_base::util::sanitize;
+use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::os::{self, processes};
 
 use super::plain;
-use crate::event::Note;
+use crate::event::{Event, Events, Note};
 use crate::report::notes;
 
 /// The height in lines of nextest's progress bar, including its list of running tests. Nextest erases this many lines
@@ -33,6 +35,20 @@ pub(super) fn announce(Rendered { report, earlier, .. }: &Rendered<'_>) {
     let line = format!("[peer] `{}` {what}", report.name);
     plain::print(&line);
     show_in_nextest(&line);
+}
+
+/// Prints the results and notes that a shared fixture has produced after the end of its run.
+pub(crate) fn after_run(events: &Events) {
+    while let Ok(Some(event)) = events.next(Duration::ZERO) {
+        match event {
+            Event::UnitFinished { finished, .. } if finished.report.verdict.fails() => {
+                let report = Rendered::of(&finished.report).failure(Palette::Plain);
+                plain::print(&format!("[peer] this happened after the run had ended:\n{report}"));
+            }
+            Event::Noted { name, note } => plain::print(&format!("[peer] {}", notes::note(&name, &note))),
+            _ => {}
+        }
+    }
 }
 
 /// Prints a note about the test `name`, or about the run if `name` is empty.

@@ -14,15 +14,17 @@ use peer_runtime::scope::{Conclusion, Scope, Show};
 use super::booting::Booting;
 use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
+use super::shared::Client;
 use super::worker::{Job, Purpose, Worker};
-use crate::declare::{Body, Fixtures, Hook, Inputs, Test, TestStatus, Value};
+use crate::concurrent::Presence;
+use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
 use crate::event::{EventSink, Note};
 use crate::everywhere;
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, claim_panic};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surroundings {
+pub(crate) struct Surroundings {
     /// The fixtures of the suite and the groups.
     pub(super) fixtures: Fixtures,
     /// The enclosing groups that have an `init_per_testcase` or `end_per_testcase` hook, outermost first.
@@ -31,11 +33,36 @@ pub(super) struct Surroundings {
     pub(super) limit: Duration,
     /// The scopes of the suite and the groups. The test may use their peers.
     pub(super) outer: Vec<Scope>,
+    /// The hosts of the shared fixtures.
+    pub(super) hosts: Vec<Arc<Client>>,
     /// Whether the test must create its own network. This is the case if an enclosing group has the argument `network`,
     /// but no group scope has created that network. Only a group with an init hook or an end hook has a scope.
     pub(super) needs_network: bool,
     /// What the groups have decided about warnings.
     pub(super) policy: Policy,
+}
+
+/// The time limit of a test without a `timetrap` of its own.
+pub(crate) const TIMETRAP: Duration = Duration::from_secs(60);
+
+impl Surroundings {
+    /// The surroundings of the suite. `factor` multiplies all time limits.
+    pub(crate) fn of_run(factor: f64) -> Self {
+        Self { limit: scaled(TIMETRAP, factor), ..Self::default() }
+    }
+
+    /// Applies the arguments of `group`.
+    pub(crate) fn enter(&mut self, group: &Group, factor: f64) {
+        self.limit = group.timetrap.map_or(self.limit, |limit| scaled(limit, factor));
+        self.needs_network |= group.network;
+        self.policy = self.policy.and(group.policy());
+    }
+}
+
+/// Multiplies a time limit.
+pub(crate) fn scaled(limit: Duration, factor: f64) -> Duration {
+    let scaled = Duration::try_from_secs_f64(limit.as_secs_f64() * factor);
+    scaled.ok().filter(|_| limit != Duration::MAX).unwrap_or(Duration::MAX)
 }
 
 /// The hooks that a group runs around each test.
@@ -71,6 +98,7 @@ pub(super) fn run(
     let mut worker = Worker::new(&test.path(), runtime, show, cancel, &around.outer, needs_network);
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
+    let _present = Presence::of_scope(&scope);
     scope.incidents().add_policy(around.policy.and(test.policy()));
     on_start(&scope);
     let since = Instant::now();
@@ -96,6 +124,7 @@ pub(super) fn run(
     teardown.keep_files_of_failure();
     let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
     let conclusion = teardown.worker.conclude(why);
+    around.hosts.iter().for_each(|host| host.share_policy(&scope));
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     apply(test, &mut outcome, conclusion, sink);
@@ -118,6 +147,8 @@ pub(super) fn run(
         peer_runtime::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
+        around.hosts.iter().for_each(|host| host.add_evidence(&mut outcome.attempt, scope.since(), at));
+        outcome.add_facts();
     }
     outcome.attempt.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the
@@ -173,6 +204,7 @@ fn body_job(test: &'static Test, around: &Surroundings, passed: &Passed, scope: 
                 Body::Here(body) => {
                     body(&Inputs { nodes: Some(nodes), fixtures, ..Inputs::default() }).await.map_err(Raised::Error)
                 }
+                Body::Given(body) => synchronous(|| body.run()).await.map_err(Raised::Error),
                 Body::Everywhere(_) => everywhere::run(test, &nodes).await.map_err(Raised::Problem),
             }
             .map(|()| None)

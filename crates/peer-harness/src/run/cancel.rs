@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::{self, Deadline};
-#[cfg(feature = "harness")]
 use peer_runtime::process::client;
 use tokio::sync::watch;
 
@@ -45,7 +44,6 @@ impl Drop for Subscription {
 
 impl Cancel {
     /// Interrupts the run. Must be called only once.
-    #[cfg(feature = "harness")]
     pub(crate) fn interrupt(&self) {
         client::interrupted();
         let callbacks = self.0.callbacks.lock();

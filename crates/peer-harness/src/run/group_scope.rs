@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
+use peer_runtime::api::warning::Warning;
 use peer_runtime::scope::{Scope, Show};
 
 use super::cancel::Cancel;
@@ -78,6 +79,19 @@ impl GroupScope {
         Some(self.failed(Problem::Crashed(report), Duration::ZERO))
     }
 
+    /// Returns a failure for the incidents so far, while the group goes on. Sends the warnings to `sink`. Each incident is
+    /// reported once.
+    pub(super) fn incidents(&mut self, (sink, owner): (&EventSink, &str)) -> Option<Box<AttemptOutcome>> {
+        let scope = self.scope().clone();
+        io_thread::handle().block_on(scope.finish_crashes());
+        // The end hook may still withdraw a warning about a check.
+        let incidents = scope.incidents().settle(|it| it.kind().is_some_and(Warning::is_about_pass));
+        let Consequences { problem, warnings } = Consequences::of(incidents, Ended::Passed);
+        warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
+        let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
+        self.crash().or_else(|| Some(self.complete(outcome(), problem?)))
+    }
+
     fn failed(&mut self, problem: Problem, took: Duration) -> Box<AttemptOutcome> {
         let peers = self.worker.take_peers();
         self.complete(AttemptOutcome::new(None, took, peers), problem)
@@ -94,6 +108,7 @@ impl GroupScope {
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
+        outcome.add_facts();
         nemesis::add_evidence(&mut outcome, &scope);
         Box::new(outcome)
     }

@@ -1,5 +1,7 @@
 //! The options of a run, from the command line and the environment.
 
+use crate::event::EventSink;
+
 /// How to run a plan.
 #[derive(Default)]
 pub(crate) struct Options {
@@ -22,4 +24,6 @@ pub(crate) struct Options {
     /// Whether no further test starts after a failure.
     pub(crate) fail_fast: bool,
     pub(crate) filtered: usize,
+    /// Set if the groups stay open for later plans, as under stock libtest. It receives their live output.
+    pub(crate) lasting: Option<EventSink>,
 }

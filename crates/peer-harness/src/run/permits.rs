@@ -28,7 +28,7 @@ struct LimiterState {
 }
 
 /// Slots that a test, a hook or a group holds.
-pub(super) struct Permit {
+pub(crate) struct Permit {
     limiter: Limiter,
     slots: u32,
     _user_slots: Option<slots::Taken>,

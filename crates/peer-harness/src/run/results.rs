@@ -14,7 +14,7 @@ use crate::event::{Event, EventSink, Running, Summary, UnitKind};
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::running;
 
-pub(super) struct Results<'a> {
+pub(crate) struct Results<'a> {
     sink: &'a EventSink,
     keeps_output: bool,
     /// The summary so far, and the tests that have a result.
@@ -22,7 +22,7 @@ pub(super) struct Results<'a> {
 }
 
 impl<'a> Results<'a> {
-    pub(super) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
+    pub(crate) fn new(sink: &'a EventSink, filtered: usize, keeps_output: bool) -> Self {
         let summary = Summary { filtered, ..Summary::default() };
         Self { sink, keeps_output, counted: Mutex::new((summary, HashSet::new())) }
     }

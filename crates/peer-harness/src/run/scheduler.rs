@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
@@ -14,21 +14,19 @@ use peer_runtime::scope::{self, Scope, Show};
 
 use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
-use super::group_scope::GroupScope;
+use super::hooks::{Hooks, Open, Refusal};
+use super::lasting::Lasting;
 use super::nemesis::{self, Attempting, OnStart};
 use super::options::Options;
 use super::permits::Limiter;
 use super::results::Results;
 use super::retry::{self, Tried};
 use super::tally::Tally;
-use crate::declare::{Fixtures, Hook, Test};
+use crate::declare::Test;
 use crate::event::{Event, EventSink, Note, Summary, UnitKind};
-use crate::outcome::{AttemptOutcome, Ended, Finished, Subject};
+use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::plan::{Branch, Item, reservation, shuffled, weight};
 use crate::running;
-
-/// The time limit of a test without a `timetrap` of its own.
-const TIMETRAP: Duration = Duration::from_secs(60);
 
 /// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
@@ -45,8 +43,8 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     };
     let (limiter, limited) = Limiter::of_run(options.slots, cancel);
     let results = Results::new(sink, options.filtered, options.keeps_output);
+    let surroundings = Surroundings::of_run(options.factor);
     let scheduler = Scheduler { options, cancel, sink, results };
-    let surroundings = Surroundings { limit: scheduler.limit(TIMETRAP), ..Surroundings::default() };
     // The settings of `peer::main!` also apply to the peers that belong to no running test.
     scope::root().incidents().add_policy(plan.group.policy());
     scheduler.group(plan, &Context { surroundings, limiter, round: None, owners: Vec::new() });
@@ -89,6 +87,11 @@ struct Context {
 }
 
 impl Context {
+    fn enter(&mut self, open: &Open) {
+        open.provide(&mut self.surroundings);
+        self.owners.push((open.owner.clone(), open.has_crashed()));
+    }
+
     /// If a linked peer of an enclosing group went down, returns the verdict with which the remaining tests are
     /// skipped.
     fn crashed(&self) -> Option<TestVerdict> {
@@ -102,10 +105,8 @@ impl Scheduler<'_> {
         test.ignore.is_some() && !self.options.ignored
     }
 
-    /// Multiplies a time limit by the factor of this run.
-    fn limit(&self, limit: Duration) -> Duration {
-        let scaled = Duration::try_from_secs_f64(limit.as_secs_f64() * self.options.factor);
-        scaled.ok().filter(|_| limit != Duration::MAX).unwrap_or(Duration::MAX)
+    fn hooks(&self) -> Hooks<'_> {
+        Hooks { cancel: self.cancel, sink: self.sink, results: &self.results }
     }
 
     /// Whether a failure keeps further tests from starting.
@@ -133,11 +134,7 @@ impl Scheduler<'_> {
             return self.skip_all(branch, &TestVerdict::Passed);
         }
         let (group, mut context, mut total) = (branch.group, context.clone(), Tally::default());
-        if let Some(limit) = group.timetrap {
-            context.surroundings.limit = self.limit(limit);
-        }
-        context.surroundings.needs_network |= group.network;
-        context.surroundings.policy = context.surroundings.policy.and(group.policy());
+        context.surroundings.enter(group, self.options.factor);
         for round in 1..=group.repeat.rounds {
             if group.repeat.rounds > 1 {
                 context.round = Some((round, group.repeat.rounds));
@@ -168,96 +165,53 @@ impl Scheduler<'_> {
     /// Runs one round of a group, including its init hook and its end hook. Both hooks use the same scope.
     fn between(&self, branch: &Branch, context: &Context, round: u32) -> Tally {
         let Some(owner) = branch.owner() else { return self.round(branch, context, None, round) };
-        let owner = &*owner.path();
-        let permit = branch.init.and_then(|_| context.limiter.acquire(1, &mut self.on_wait(owner, UnitKind::Hook)));
-        // A peer may have crashed during the wait for slots.
-        if let Some(why) = context.crashed() {
-            return self.skip_all(branch, &why);
-        }
-        if branch.init.is_some() && permit.is_none() {
-            return Tally::default();
-        }
-        let name = if branch.name().is_empty() { "suite" } else { branch.name() };
-        let mut context = context.clone();
-        let needs_network = std::mem::take(&mut context.surroundings.needs_network);
-        let mut scope =
-            GroupScope::new(name, self.show(owner), self.cancel, &context.surroundings.outer, needs_network);
-        scope.scope().incidents().add_policy(context.surroundings.policy);
-        if let Some(init) = branch.init {
-            match self.hook(init, &mut scope, &context) {
-                Ok(fixtures) => context.surroundings.fixtures = fixtures,
-                Err(failed) => {
-                    let is_skip = |failed: &AttemptOutcome| failed.attempt.is_skip();
-                    let ended = if is_skip(&failed) { Ended::Skipped } else { Ended::Failed };
-                    let incident = scope.conclude(ended, (self.sink, owner));
-                    let crash = if ended == Ended::Skipped { scope.crash() } else { None };
-                    let mut failed = crash.or(incident).unwrap_or(failed);
-                    let was_skipped = is_skip(&failed);
-                    let was_interrupted = matches!(failed.attempt.problem, Some(Problem::Interrupted));
-                    // End the scope first, so that the hook's report can mention a thread that is still blocked.
-                    scope.end(was_skipped, Some(&mut failed), (self.sink, owner));
-                    let why = self.results.hook_failed(owner, *failed);
-                    let tally = if was_interrupted { Tally::default() } else { self.skip_all(branch, &why) };
-                    return Tally { stop: true, failed: usize::from(!was_skipped), ..tally };
-                }
+        let tests: Vec<_> = branch.tests().into_iter().map(Test::path).collect();
+        let (first, mut inside) = (tests.first().cloned().unwrap_or_default(), context.clone());
+        let open = || self.open(branch, context, (&owner.path(), &first));
+        if self.options.lasting.is_some() {
+            let lasting = Lasting::of(branch.group);
+            if let Err(refusal) = lasting.enter((branch, &first), self.hooks(), open, |open| inside.enter(open)) {
+                return self.refuse(branch, refusal);
             }
+            let tally = self.round(branch, &inside, None, round);
+            // The hooks' thread must be the one that drops the fixtures.
+            drop(inside);
+            lasting.leave(first, tally.failed > 0);
+            return tally;
         }
-        drop(permit);
-        context.owners.push((owner.to_owned(), scope.has_crashed()));
-        context.surroundings.outer.push(scope.scope().clone());
-        let mut tally = self.round(branch, &context, Some(&mut scope), round);
-        if let Some(crash) = scope.crash() {
-            self.results.hook_failed(owner, *crash);
-            tally.failed += 1;
-        }
-        let mut failures = Vec::new();
-        if let Some(end) = branch.end {
-            let path = end.path();
-            // An end hook runs even after an interrupt. In that case it runs without a slot.
-            let _permit = context.limiter.acquire(1, &mut self.on_wait(&path, UnitKind::Hook));
-            failures.extend(self.hook(end, &mut scope, &context).err().map(|failed| (path, failed)));
-        }
-        let fixtures = std::mem::take(&mut context.surroundings.fixtures);
-        let registered = running::register(owner);
-        let dropped = scope.drop_fixtures(fixtures, context.surroundings.limit);
-        drop(registered);
-        failures.extend(dropped.err().map(|failed| (owner.to_owned(), failed)));
-        failures.extend(scope.conclude(Ended::Passed, (self.sink, owner)).map(|failed| (owner.to_owned(), failed)));
-        // Put the crash at the front of the list. If the hooks' thread is still blocked, `scope.end` records that in
-        // the last failure of the list, and the blocked thread should not be attributed to the crash.
-        failures.splice(0..0, scope.crash().map(|crash| (owner.to_owned(), crash)));
-        tally.failed += failures.iter().filter(|(_, failed)| !failed.attempt.is_skip()).count();
-        tally.stop = scope.has_crashed().load(Ordering::Relaxed);
-        let last = failures.last_mut().map(|(_, failed)| &mut **failed);
-        scope.end(tally.failed == 0, last, (self.sink, owner));
-        for (name, failed) in failures {
-            self.results.hook_failed(&name, *failed);
-        }
-        tally
+        let mut open = match open() {
+            Ok(open) => open,
+            Err(refusal) => return self.refuse(branch, refusal),
+        };
+        inside.enter(&open);
+        let tally = self.round(branch, &inside, Some(&mut open), round);
+        drop(inside);
+        let slot = |path: &str| context.limiter.acquire(1, &mut self.on_wait(path, UnitKind::Hook));
+        let closed = self.hooks().close(open, (tests, tally.failed > 0), &slot);
+        Tally { failed: tally.failed + closed.failed, stop: closed.stop, ..tally }
     }
 
-    /// Runs a hook. On success, returns the inherited fixtures plus the hook's own fixture. On failure, returns the
-    /// hook's outcome.
-    fn hook(
-        &self,
-        hook: &'static Hook,
-        scope: &mut GroupScope,
-        context: &Context,
-    ) -> Result<Fixtures, Box<AttemptOutcome>> {
-        let Surroundings { fixtures, limit, .. } = &context.surroundings;
-        let path = hook.path();
-        let _registered = running::register(&path);
-        self.results.started(&path, UnitKind::Hook, scope.scope(), 1);
-        let result = scope.run_hook(hook, fixtures, *limit);
-        if result.is_ok() {
-            self.results.hook_passed(&path);
+    /// Waits for a slot, and opens the group of the hook `owner` for `test`.
+    fn open(&self, branch: &Branch, context: &Context, (owner, test): (&str, &str)) -> Result<Open, Refusal> {
+        let permit = branch.init.and_then(|_| context.limiter.acquire(1, &mut self.on_wait(owner, UnitKind::Hook)));
+        // A peer may have crashed during the wait for slots.
+        let verdict = context.crashed();
+        if verdict.is_some() || branch.init.is_some() && permit.is_none() {
+            return Err(Refusal { verdict, has_failed: false });
         }
-        result
+        let show = self.options.live.then(|| self.options.lasting.as_ref().unwrap_or(self.sink).show(owner));
+        self.hooks().open(branch, &context.surroundings, show, Some(test.to_owned()))
+    }
+
+    /// Reports the tests of a group that did not open.
+    fn refuse(&self, branch: &Branch, Refusal { verdict, has_failed }: Refusal) -> Tally {
+        let tally = verdict.map(|why| self.skip_all(branch, &why)).unwrap_or_default();
+        Tally { stop: true, failed: usize::from(has_failed), ..tally }
     }
 
     /// Runs one round of a group. Tests start in order when their slots are free. A nested group runs when its turn
     /// comes.
-    fn round(&self, branch: &Branch, context: &Context, mut scope: Option<&mut GroupScope>, round: u32) -> Tally {
+    fn round(&self, branch: &Branch, context: &Context, mut open: Option<&mut Open>, round: u32) -> Tally {
         let mut context = context.clone();
         if branch.init_case.is_some() || branch.end_case.is_some() {
             let Surroundings { levels, fixtures, limit, .. } = &mut context.surroundings;
@@ -278,7 +232,7 @@ impl Scheduler<'_> {
                     _ => None,
                 };
                 // A peer may have crashed during the wait for slots.
-                broken = broken.or_else(|| self.crash(branch, context, scope.as_deref_mut(), tally));
+                broken = broken.or_else(|| self.crash(context, open.as_deref_mut(), tally));
                 let failed = match (item, &broken, permit.filter(|_| !self.has_failed_fast())) {
                     (Item::Test(test), _, _) if self.is_ignored(test) => {
                         tally.lock().count(&self.results.skip(test, &ignored(test)));
@@ -326,18 +280,9 @@ impl Scheduler<'_> {
 
     /// If a linked peer of this group or of an enclosing group went down, returns the verdict with which the rest of
     /// the round is skipped. Also reports the crash if it happened in this group.
-    fn crash(
-        &self,
-        branch: &Branch,
-        context: &Context,
-        scope: Option<&mut GroupScope>,
-        tally: &Mutex<Tally>,
-    ) -> Option<TestVerdict> {
-        let Some((crash, owner)) = scope.and_then(GroupScope::crash).zip(branch.owner()) else {
-            return context.crashed();
-        };
-        tally.lock().failed += 1;
-        Some(self.results.hook_failed(&owner.path(), *crash))
+    fn crash(&self, context: &Context, open: Option<&mut Open>, tally: &Mutex<Tally>) -> Option<TestVerdict> {
+        let own = open.and_then(|open| self.hooks().crash(open));
+        own.inspect(|_| tally.lock().failed += 1).or_else(|| context.crashed())
     }
 
     /// Reports that everything in a group was skipped.
@@ -367,7 +312,7 @@ impl Scheduler<'_> {
         let name = test.path();
         let _registered = running::register(&name);
         let mut around = context.surroundings.clone();
-        around.limit = test.timetrap.map_or(around.limit, |limit| self.limit(limit));
+        around.limit = test.timetrap.map_or(around.limit, |limit| attempt::scaled(limit, self.options.factor));
         let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
         let mut total = TestVerdict::Passed;
         for round in 1..=test.repeat.rounds {

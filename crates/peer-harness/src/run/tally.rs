@@ -7,9 +7,9 @@ use crate::declare::Until;
 /// How many of the tests and groups directly inside a group passed and failed in one round. A nested group counts as a
 /// single result.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     pub(super) passed: usize,
-    pub(super) failed: usize,
+    pub(crate) failed: usize,
     /// Whether no further round may run, because the init hook did not pass or one of its linked peers went down.
     pub(super) stop: bool,
 }

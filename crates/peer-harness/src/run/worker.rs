@@ -35,6 +35,9 @@ const BLOCKED_TEST: Duration = Duration::from_secs(10);
 /// Replaces `BLOCKED_TEST` for a thread that did not stop when its test timed out.
 const BLOCKED_TIMED_OUT: Duration = Duration::from_secs(1);
 
+/// The least time by which a job's limit grows after time that does not count against it.
+const LEAST_EXTENSION: Duration = Duration::from_millis(100);
+
 /// The environment variable that turns skips into failures.
 const FAIL_ON_SKIP: &str = "PEER_FAIL_ON_SKIP";
 
@@ -65,7 +68,7 @@ enum WorkerEvent {
     /// The worker thread has dropped its runtime and is exiting.
     Released,
     /// The source location at which the latest job is waiting.
-    Place(Option<Trace>),
+    Place(awaits::Suspended),
 }
 
 struct Task {
@@ -75,6 +78,8 @@ struct Task {
     /// A notification asks the job to report the source location at which it is waiting.
     look: Arc<Notify>,
     is_last: bool,
+    /// Whether the job is an init hook, whose peers are used after it has returned.
+    is_init: bool,
     poller: Poller,
     should_panic: bool,
 }
@@ -215,7 +220,9 @@ impl Worker {
         let _cleanup = (purpose == Purpose::Cleanup).then(|| self.scope.consumers().begin());
         let (stop, look, is_last) = (Arc::clone(&self.stop), Arc::clone(&self.look), purpose == Purpose::OnlyWork);
         let poller = if purpose == Purpose::Cleanup { Poller::Unknown } else { Poller::Body };
-        let task = Task { number: self.number, job, stop, look, is_last, poller, should_panic: self.should_panic };
+        let is_init = purpose == Purpose::Work;
+        let task =
+            Task { number: self.number, job, stop, look, is_init, is_last, poller, should_panic: self.should_panic };
         let ended = match self.tasks.as_ref().map(|tasks| tasks.send(task)) {
             Some(Ok(())) => self.wait(limit, purpose),
             unsent => {
@@ -260,7 +267,7 @@ impl Worker {
         let deadline = Deadline::after(PLACE);
         while let Ok(event) = self.next_event(deadline) {
             match event {
-                WorkerEvent::Place(place) => return place,
+                WorkerEvent::Place(place) => return place.trace(),
                 event => self.note(event),
             }
         }
@@ -271,7 +278,7 @@ impl Worker {
     fn wait(&mut self, limit: Duration, purpose: Purpose) -> Result<(JobResult, Peers), Problem> {
         let mut deadline = Deadline::of_user(limit);
         let mut expired = Problem::TimedOut(limit);
-        let mut is_ending = false;
+        let (mut is_ending, mut granted) = (false, self.scope.time_off().total());
         loop {
             if is_ending {
                 // The job has already failed, and the worker thread is inspecting the nodes. Remove the deadline: the
@@ -296,7 +303,14 @@ impl Worker {
                     return Err(self.thread_ended());
                 }
                 Ok(event) => self.note(event),
-                Err(_) => return Err(expired),
+                Err(_) => {
+                    let owed = self.scope.time_off().total().saturating_sub(granted);
+                    if owed.is_zero() || !matches!(expired, Problem::TimedOut(_)) {
+                        return Err(expired);
+                    }
+                    granted += owed.max(LEAST_EXTENSION);
+                    deadline = Deadline::after(owed.max(LEAST_EXTENSION));
+                }
             }
         }
     }
@@ -389,7 +403,6 @@ impl Worker {
 /// Runs on the worker's thread: builds the runtime, and runs one task after the other.
 fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, events: &mpsc::Sender<WorkerEvent>) {
     scope.enter_for_good();
-    scope::mark_thread_of_test();
     let _release = Release(events);
     // `queue` is declared after `_release`, so it is dropped before `_release` reports the thread's exit. This
     // guarantees that sending a task fails after that report.
@@ -400,7 +413,7 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
     let redirected = scope.network().redirect_thread().map_err(std::io::Error::other);
     match redirected.and_then(|()| spec.build(move || own.enter_for_good())) {
         Ok(runtime) => {
-            while let Ok(Task { number, job, stop, look, is_last, poller, should_panic }) = queue.recv() {
+            while let Ok(Task { number, job, stop, look, is_init, is_last, poller, should_panic }) = queue.recv() {
                 let mut stopped = false;
                 let result = catch_unwind(AssertUnwindSafe(|| {
                     drive(&runtime, async {
@@ -414,6 +427,10 @@ fn run_tasks(spec: RuntimeSpec, scope: &Scope, tasks: mpsc::Receiver<Task>, even
                         }
                     })
                 }));
+                match result {
+                    Ok(Ok(_)) if is_init => scope.skip_teardown(),
+                    _ => scope.end_teardown(),
+                }
                 let result = result.unwrap_or_else(|payload| Err(panicked(payload).into()));
                 let outline = result.as_ref().err().map(Raised::outline);
                 if let Some(Problem::Returned(ErrorProblem { location: None, .. })) = &outline {
@@ -469,7 +486,7 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
         // The payload has a user's type. Dropping it could panic again, so it is leaked.
         std::mem::forget(payload);
     }
-    let number = scope::scope().and_then(|scope| scope.panics().find(&message));
+    let number = scope::existing().and_then(|scope| scope.panics().find(&message));
     let (at, location) = panic::when_and_where(&message).unzip();
     let location = location.as_deref().and_then(Location::parse);
     Problem::Panicked(PanicProblem { message, at, location, number, backtrace: None })

@@ -33,7 +33,9 @@ impl Findings {
             findings.hang.requests.push(Request {
                 node,
                 port: unanswered.port,
+                port_name: None,
                 waited: unanswered.waited,
+                ended: unanswered.ended,
                 chain,
                 age: None,
             });

@@ -1,19 +1,20 @@
 //! Finds the requests that the nodes had not answered when a test failed.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use peer_base::diag::hang::{Activity, Link};
 use peer_base::util::sort;
 
 use super::chains::{Chains, Followed};
-use super::connections::{Seen, Tracked};
+use super::connections::{RELATED, Seen, Tracked};
 use super::exchange::Status;
 use super::graph::Edge;
 use super::sockets::{Endpoint, Sockets};
 
 /// A request younger than this is not reported, because it may simply still be in progress.
-const YOUNGEST: Duration = Duration::from_millis(150);
+pub(super) const YOUNGEST: Duration = Duration::from_millis(150);
 
 /// A request younger than this is reported only if its server is seen to be working on it.
 const SILENT: Duration = Duration::from_millis(450);
@@ -35,7 +36,8 @@ pub(super) struct Clients<'a> {
     pub(super) connections: &'a [Tracked],
     /// The framing of each node, by node index.
     pub(super) framings: &'a [Framing],
-    pub(super) failed_at: Instant,
+    /// The period in which a request may have caused the failure. It ends with the failure.
+    pub(super) period: &'a Range<Instant>,
     /// When the connections were read last.
     pub(super) read_at: Instant,
 }
@@ -45,6 +47,8 @@ pub(super) struct Unanswered {
     pub(super) node: usize,
     pub(super) port: u16,
     pub(super) waited: Option<Duration>,
+    /// How long before the failure the client gave up, unless that was only a moment.
+    pub(super) ended: Option<Duration>,
     pub(super) followed: Followed,
 }
 
@@ -81,16 +85,12 @@ impl Clients<'_> {
             .filter_map(|connection| {
                 let node = server(nodes.iter().map(|node| node.sockets), connection.endpoint)?;
                 let seen = self.last_request(connection, node, Some(chains))?;
-                (seen.may_explain(self.failed_at) && seen.age() >= YOUNGEST).then_some((
-                    connection.endpoint,
-                    node,
-                    seen,
-                ))
+                (seen.may_explain(self.period) && seen.age() >= YOUNGEST).then_some((connection.endpoint, node, seen))
             })
             .collect();
         let is_open = |seen: &Seen| seen.at == self.read_at;
         // Rank young pending requests last, because a busy test always has requests in progress.
-        let is_young = |seen: &Seen| seen.at.min(self.failed_at) < seen.request.sent_at + SILENT;
+        let is_young = |seen: &Seen| seen.at.min(self.period.end) < seen.request.sent_at + SILENT;
         sort::by_key(&mut seen, |(.., seen)| {
             (is_open(seen), is_open(seen) && is_young(seen), Reverse(seen.request.sent_at))
         });
@@ -98,9 +98,10 @@ impl Clients<'_> {
             let edge = chains.graph.across(own, None);
             let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;
             let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
-            let waited = seen.at.min(self.failed_at).saturating_duration_since(seen.request.sent_at);
+            let waited = seen.at.min(self.period.end).saturating_duration_since(seen.request.sent_at);
             let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
-            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), followed })
+            let ended = self.period.end.checked_duration_since(seen.until).filter(|ended| *ended >= RELATED);
+            is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), ended, followed })
         });
         let of_test: Vec<_> = of_test.collect();
         if of_test.is_empty() { self.neglected(chains) } else { of_test }
@@ -132,7 +133,13 @@ impl Clients<'_> {
                         .first()
                         .is_some_and(|party| party.state != Activity::Moves && !is_idle(party.state));
                     if owes || is_handler || followed.actors.len() > 1 || socket.has_unread_data {
-                        all.push(Unanswered { node, port: socket.endpoint.local.port(), waited: None, followed });
+                        all.push(Unanswered {
+                            node,
+                            port: socket.endpoint.local.port(),
+                            waited: None,
+                            ended: None,
+                            followed,
+                        });
                     }
                 }
             }

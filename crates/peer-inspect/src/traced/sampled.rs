@@ -1,6 +1,7 @@
 //! A snapshot of several nodes. Their stacks are unwound on first use.
 
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -57,15 +58,16 @@ impl Sampled {
     }
 
     /// Inspects the nodes, which must still be running.
-    pub(super) fn inspect(&self, failed_at: Instant, budget: Duration, functions: &Functions) {
+    pub(super) fn inspect(&self, period: &Range<Instant>, budget: Duration, functions: &Functions) {
+        let failed_at = period.end;
         let pids: Vec<u32> = self.nodes.iter().filter_map(|node| node.pid).collect();
         let (connections, read_at) =
             if pids.is_empty() { (Vec::new(), failed_at) } else { unanswered::read_connections() };
-        // Fetch the earlier snapshots before the slow inspection, because they expire soon.
-        let past = unanswered::past(&pids, &connections, failed_at);
+        // Fetch the earlier snapshots before the slow inspection, because a later request may replace them.
+        let past = unanswered::past(&pids, &connections, period);
         let all = self.side_by_side(past.as_ref(), budget);
         let framings: Vec<_> = self.nodes.iter().zip(&all).map(framing).collect();
-        let clients = Clients { connections: &connections, framings: &framings, failed_at, read_at };
+        let clients = Clients { connections: &connections, framings: &framings, period, read_at };
         let state = |(node, it)| state(node, it, None);
         let now: Vec<NodeState<'_>> = self.nodes.iter().zip(&all).map(state).collect();
         let (mut findings, mut shown, mut age) = (Findings::of(&now, clients, functions), now.clone(), None);

@@ -3,13 +3,14 @@
 //! drops a request's handler when the client gives up.
 
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use peer_base::util::{setting, sort};
 
 use super::budget;
-use super::connections::{RELATED, Seen, Tracked};
+use super::connections::{Seen, Tracked};
 use super::exchange::Status;
 use super::memory::Memory;
 use super::module::Module;
@@ -20,8 +21,8 @@ use crate::os::Proc;
 /// How long a request must be unanswered before the first snapshot is taken.
 pub(super) const UNANSWERED: Duration = Duration::from_millis(300);
 
-/// How long the snapshots for a request are kept after the request ends. A failed test may still be resolving its
-/// backtrace during that time.
+/// How long the snapshots for a request are kept after its answer, and how long those for an abandoned request take
+/// priority. A failed test may still be resolving its backtrace during that time.
 const KEPT: Duration = Duration::from_secs(5);
 
 /// The pause before the next snapshot is at least the request's age divided by `PART_OF_AGE`, and at least `TIMES_COST`
@@ -91,12 +92,14 @@ impl RequestSnapshots {
         self.ignored.retain(|ignored| requests.iter().any(|(id, _)| id == ignored));
         let last =
             self.snapshots.last().and_then(|snapshot| requests.iter().find(|(id, _)| *id == snapshot.reason)).copied();
-        if last.is_some_and(|(_, seen)| seen.at + KEPT < now) {
+        // The test may fail for an abandoned request at any later time.
+        if last.is_some_and(|(_, seen)| seen.at + KEPT < now && seen.request.status == Status::Answered) {
             self.snapshots.clear();
         }
         // If the client has abandoned the request of the last snapshot, the test is probably about to fail. The failure
         // report needs that request's snapshots, so do not let an older request replace them.
-        let abandoned = last.filter(|(_, seen)| seen.at < now && seen.request.status != Status::Answered);
+        let abandoned =
+            last.filter(|(_, seen)| seen.at < now && now <= seen.at + KEPT && seen.request.status != Status::Answered);
         let abandoned = abandoned.filter(|_| !self.snapshots.is_empty()).map(|(_, seen)| seen.request.sent_at);
         requests.retain(|(id, seen)| {
             let is_newer = abandoned.is_none_or(|sent_at| seen.request.sent_at > sent_at);
@@ -179,11 +182,16 @@ impl RequestSnapshots {
         Some(copy.map(Arc::new))
     }
 
-    /// Returns the state of the nodes during an unanswered request, if that request lasted until shortly before
-    /// `failed_at`.
-    pub(super) fn past(&self, connections: &[Tracked], failed_at: Instant) -> Option<Past> {
+    /// Whether there are heap copies for a request that the client has abandoned.
+    pub(super) fn has_abandoned(&self, connections: &[Tracked], now: Instant) -> bool {
+        let Some(last) = self.snapshots.last().filter(|last| !last.memories.is_empty()) else { return false };
+        requests(connections).any(|(id, seen)| id == last.reason && seen.at < now && seen.unanswered_since().is_some())
+    }
+
+    /// Returns the state of the nodes during an unanswered request, if that request lasted into `period`.
+    pub(super) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
         let [older, newer] = self.snapshots.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
-        requests(connections).find(|(id, seen)| *id == newer.reason && failed_at < seen.until + RELATED)?;
+        requests(connections).find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
         let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
             let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());
             (*pid, both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())))

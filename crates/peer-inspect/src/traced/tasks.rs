@@ -165,6 +165,13 @@ impl Tasks<'_> {
         Some(Task { address, state: None, future: (0, self.types.lock().plans.of(of, Role::Awaited)) })
     }
 
+    /// Returns the future behind the pointer to a trait object that is stored at `address`.
+    pub(super) fn boxed(&self, address: u64) -> Option<Task> {
+        let [data, vtable] = [address, address + 8].map(|at| self.memory.reader().word(at));
+        let plan = self.types.lock().plans.of_object(vtable?.checked_sub(self.image.start)?)?;
+        Some(Task { address: data?, state: None, future: (0, plan) })
+    }
+
     /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type name must start
     /// with `of_type`.
     pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {

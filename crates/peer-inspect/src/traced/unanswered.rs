@@ -5,6 +5,7 @@
 //! read only if the test fails.
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -16,6 +17,7 @@ use super::connections::{Connections, Tracked};
 use super::exchange::Status;
 use super::progress::Unchanged;
 use super::snapshots::{Past, RequestSnapshots, UNANSWERED};
+use super::sockets::Endpoint;
 
 /// The interval between two readings of the connections. It is also the minimum interval between two snapshots of the
 /// nodes.
@@ -69,8 +71,7 @@ impl Watch {
             // If the thread cannot be started, no snapshots are taken.
             watched.has_thread = watched.has_thread || threads::spawn("peer-requests", watch_all).is_ok();
         };
-        let is_off = setting::text("PEER_TRACE").is_some_and(|value| setting::is_off(&value));
-        Self { task: (!is_off).then(|| io_thread::spawn(watch).abort_handle()), _test: test }
+        Self { task: (!is_off()).then(|| io_thread::spawn(watch).abort_handle()), _test: test }
     }
 }
 
@@ -78,6 +79,10 @@ impl Drop for Watch {
     fn drop(&mut self) {
         self.task.iter().for_each(io_thread::abort);
     }
+}
+
+pub(super) fn is_off() -> bool {
+    setting::text("PEER_TRACE").is_some_and(|value| setting::is_off(&value))
 }
 
 /// Runs until no test is watched.
@@ -112,6 +117,11 @@ pub(super) fn read_connections() -> (Vec<Tracked>, Instant) {
     (connections.all(), now)
 }
 
+/// Returns how many replies have arrived on each connection of this process, each time after the given moment.
+pub(super) fn replies() -> Vec<(Endpoint, Instant, u32)> {
+    CONNECTIONS.lock().replies.iter().copied().collect()
+}
+
 /// Returns the test that these nodes belong to. If several tests share these nodes, chooses the test that uses the
 /// largest number of them.
 fn test_of(pids: &[u32]) -> Option<Arc<Test>> {
@@ -133,8 +143,12 @@ pub(super) fn unchanged(pids: &[u32]) -> Unchanged {
     unchanged
 }
 
-/// Returns the state of these nodes during an unanswered request, if that request lasted until shortly before
-/// `failed_at`.
-pub(super) fn past(pids: &[u32], connections: &[Tracked], failed_at: Instant) -> Option<Past> {
-    test_of(pids)?.snapshots.lock().past(connections, failed_at)
+/// Returns the state of these nodes during an unanswered request, if that request lasted into `period`.
+pub(super) fn past(pids: &[u32], connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
+    test_of(pids)?.snapshots.lock().past(connections, period)
+}
+
+/// Whether the heaps of these nodes were copied for a request that their test has abandoned since.
+pub(super) fn has_abandoned(pids: &[u32], connections: &[Tracked], now: Instant) -> bool {
+    test_of(pids).is_some_and(|test| test.snapshots.lock().has_abandoned(connections, now))
 }

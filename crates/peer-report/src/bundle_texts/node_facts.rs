@@ -2,14 +2,21 @@
 
 use peer_base::util::sanitize;
 
-use crate::cause::node_facts::{ErrorLine, ErrorLines};
+use crate::cause::node_facts::Message;
 use crate::facts::limits::{Limits, Listener, MemoryLimit, Usage};
+use crate::foreign::log_lines::Level;
 use crate::json::object::Object;
 
-/// Adds the logged errors and the resource usage to the JSON object of a node.
-pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, errors: &ErrorLines) -> Object<'a> {
-    let node = node.with_all("errors", errors.kept.iter().map(error)).with("other_errors", errors.left_out);
-    let Some(Limits { descriptors, resident, memory, listeners }) = limits else { return node };
+/// How many of the earliest distinct errors are written. The latest error is written in addition.
+const FIRST: usize = 2;
+
+/// Adds the errors among its `messages`, and the resource usage, to the JSON object of a node.
+pub(super) fn add<'a>(node: Object<'a>, limits: Option<&Limits>, messages: &[Message<'_>]) -> Object<'a> {
+    let errors: Vec<_> = messages.iter().filter(|message| message.level == Level::Error).collect();
+    let (first, others) = errors.split_at(FIRST.min(errors.len()));
+    let kept = first.iter().chain(others.iter().max_by_key(|error| error.last()));
+    let node = node.with_all("errors", kept.map(|it| error(it))).with("other_errors", others.len().saturating_sub(1));
+    let Some(Limits { descriptors, resident, memory, listeners, .. }) = limits else { return node };
     node.with_some("descriptors", descriptors.map(usage))
         .with_some("resident_bytes", *resident)
         .with_all("memory_limits", memory.iter().map(|(kind, bytes)| usage(*bytes).with("kind", name(*kind))))
@@ -32,10 +39,10 @@ fn listener<'a>(listener: &Listener) -> Object<'a> {
     Object::default().with("port", u32::from(listener.port)).with("unaccepted", listener.unaccepted)
 }
 
-fn error<'a>(error: &ErrorLine) -> Object<'a> {
+fn error<'a>(error: &Message<'_>) -> Object<'a> {
     Object::default()
-        .with("text", sanitize::text(&error.text).into_owned())
-        .with("count", error.count)
-        .with("first", error.first.as_secs_f64())
-        .with("last", error.last.as_secs_f64())
+        .with("text", sanitize::text(&error.text()).into_owned())
+        .with("count", error.lines.len())
+        .with("first", error.first().as_secs_f64())
+        .with("last", error.last().as_secs_f64())
 }

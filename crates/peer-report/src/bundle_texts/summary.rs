@@ -11,8 +11,9 @@ use peer_base::util::sanitize;
 use super::node_facts;
 use super::timeline::VERSION;
 use crate::cause::first_cause::{Class, Finding, FirstCause};
-use crate::cause::node_facts::ErrorLines;
+use crate::cause::node_facts::Message;
 use crate::facts::files::{Core, Excerpt, FileEntry};
+use crate::foreign::log_groups::Sorted;
 use crate::json::object::Object;
 use crate::json::result_json;
 use crate::problem::Problem;
@@ -29,14 +30,14 @@ pub struct Run {
     pub nextest_attempt: Option<usize>,
 }
 
-/// `reports` names the bundle's text files.
-pub(super) fn json(result: &Rendered<'_>, run: &Run, reports: Vec<String>) -> String {
+/// `sorted` has an entry for each line of the attempt's output. `reports` names the bundle's text files.
+pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted], run: &Run, reports: Vec<String>) -> String {
     let Rendered { report, last, details, .. } = result;
     let (facts, short_names) = (&last.bundle, details.short_names());
     let nodes = last.nodes.all().map(|(node, of_group)| {
         let name = local(&node.node);
-        let own = facts.stacks.iter().find(|stacks| node.is_running && stacks.node == name);
-        let errors = ErrorLines::of(&[NodeId::named(name)], &last.output, facts.seen_at);
+        let own = facts.stacks.iter().find(|stacks| (node.is_running || node.has_hung) && stacks.node == name);
+        let messages = Message::all(&last.output, sorted, facts.seen_at, |line| line.node == name);
         let object = result_json::node_then((node, of_group))
             .with("short_name", short_names.get(&node.id.name).to_owned())
             .with("command_line", node.command_line.as_str())
@@ -45,7 +46,7 @@ pub(super) fn json(result: &Rendered<'_>, run: &Run, reports: Vec<String>) -> St
             .with_some("not_rust", own.is_some_and(|own| !own.is_rust).then_some(true))
             .with_all("stacks", own.iter().flat_map(|own| &own.stacks).map(stack))
             .with("notes", own.map(|own| own.all_notes()).unwrap_or_default());
-        node_facts::add(object, node.limits.as_ref(), &errors)
+        node_facts::add(object, node.limits.as_ref(), &messages)
     });
     Object::default()
         .with("version", VERSION)

@@ -12,9 +12,11 @@ use crate::facts::description::Description;
 use crate::facts::labels::Labels;
 use crate::facts::line::{Line, LineKind};
 use crate::facts::timeline::{ActivityKind, TestActivity};
-use crate::foreign::{log_lines, places};
+use crate::foreign::log_groups::Sorted;
+use crate::foreign::log_lines::{Level, Logged};
+use crate::foreign::places;
 use crate::json::object::Object;
-use crate::render::nodes::{is_error, seconds};
+use crate::render::nodes::seconds;
 use crate::render::result::Rendered;
 use crate::render::short_names::local;
 
@@ -29,18 +31,20 @@ struct Event<'a> {
     nodes: Option<&'a [String]>,
     kind: &'static str,
     text: Cow<'a, str>,
-    /// Whether a line of output reports an error.
-    is_error: bool,
+    /// For a line of output, how serious it is. A node's line also has a number that similar lines share.
+    level: Level,
+    group: Option<usize>,
 }
 
 impl<'a> Event<'a> {
     /// Creates an event that belongs to the test itself, not to a node.
     fn new(at: Duration, kind: &'static str, text: impl Into<Cow<'a, str>>) -> Self {
-        Self { at, took: None, node: "", nodes: None, kind, text: text.into(), is_error: false }
+        Self { at, took: None, node: "", nodes: None, kind, text: text.into(), level: Level::Info, group: None }
     }
 }
 
-pub(super) fn json(result: &Rendered<'_>) -> String {
+/// `sorted` has an entry for each line of the attempt's output.
+pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
     let (last, reported) = (result.last, reported_panics(result));
     let mut events: Vec<_> = last.nodes.all().flat_map(|(node, _)| activities(node)).collect();
     for band in &last.bands {
@@ -57,11 +61,11 @@ pub(super) fn json(result: &Rendered<'_>) -> String {
     if dropped > 0 {
         events.push(Event::new(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out")));
     }
-    events.extend(result.details.output.iter().map(|line| output(line, &reported)));
+    events.extend(result.details.output.iter().zip(&sorted[dropped..]).map(|(line, it)| output(line, *it, &reported)));
     events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
     sort::by_key(&mut events, |event| event.at);
-    let line = |Event { at, took, node, nodes, kind, text, is_error }: &Event<'_>| {
+    let line = |Event { at, took, node, nodes, kind, text, level, group }: &Event<'_>| {
         Object::default()
             .with("version", VERSION)
             .with("at", at.as_secs_f64())
@@ -70,7 +74,9 @@ pub(super) fn json(result: &Rendered<'_>) -> String {
             .with("text", &*sanitize::text(text))
             .with_some("took", took.map(|took| took.as_secs_f64()))
             .with_some("nodes", *nodes)
-            .with_some("error", is_error.then_some(true))
+            .with_some("error", (*level == Level::Error).then_some(true))
+            .with_some("warning", (*level == Level::Warning).then_some(true))
+            .with_some("group", *group)
             .line()
     };
     events.iter().map(line).collect()
@@ -99,21 +105,28 @@ fn activities(Description { id, activities, crash, .. }: &Description) -> Vec<Ev
 }
 
 /// Returns the event for a line of console output.
-fn output<'a>(line: &'a Line, reported: &[Location]) -> Event<'a> {
+fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a> {
     let kind = match line.kind {
         LineKind::Fault => "fault",
         _ if places::of_panic(&line.text).is_some_and(|at| reported.contains(&at)) => "panic",
         LineKind::Note => "note",
         LineKind::Output => "output",
     };
-    Event { node: local(&line.node), is_error: is_error(line), ..Event::new(line.at, kind, &line.text) }
+    let sorted = Some(sorted).filter(|_| line.kind == LineKind::Output);
+    let (level, group) = (sorted.map_or(Level::Info, |it| it.level), sorted.map(|it| it.group));
+    Event { node: local(&line.node), level, group, ..Event::new(line.at, kind, &line.text) }
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash. Any other panic was
 /// caught or expected.
 fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Location> {
-    let findings =
-        diagnosis.cause.iter().flat_map(|cause| &cause.proofs).chain(&diagnosis.asides).map(|it| &it.finding);
+    let findings = diagnosis
+        .cause
+        .iter()
+        .flat_map(|cause| &cause.proofs)
+        .chain(&diagnosis.bystanders)
+        .chain(&diagnosis.asides)
+        .map(|it| &it.finding);
     let found = findings.filter(|it| matches!(it, Finding::Panic(_) | Finding::Exit(_))).flat_map(Finding::locations);
     let crashes = last.nodes.all().filter_map(|(node, _)| node.crash_location.as_ref());
     let problems = last.problem.iter().chain(last.later.iter().map(|it| &it.1));
@@ -123,9 +136,7 @@ fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Locat
 /// Returns the event for something that the test itself did.
 fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
     match activity {
-        TestActivity::Line { at, text } => {
-            Event { is_error: log_lines::is_error(&sanitize::text(text)), ..Event::new(*at, "output", text) }
-        }
+        TestActivity::Line { at, text } => Event { level: Logged::of(text).level, ..Event::new(*at, "output", text) },
         TestActivity::Dropped { at, lines } => {
             Event::new(*at, "note", format!("[peer] the first {lines} lines of the test are left out"))
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::node_facts::NodeFacts;
 use crate::facts::place::Place;
@@ -20,6 +20,8 @@ pub struct Evidence {
     pub hang: Hang,
     pub calls: Vec<Call>,
     pub facts: NodeFacts,
+    /// The barrier whose time-out the failure reports.
+    pub barrier: Option<MissedBarrier>,
     /// The source location at which the test itself was waiting when it timed out.
     pub place: Option<Place>,
 }
@@ -45,7 +47,15 @@ pub struct Symptom {
     pub nodes: Vec<NodeId>,
 }
 
+/// A barrier that has timed out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MissedBarrier {
+    pub name: String,
+    /// The nodes that had not arrived.
+    pub missing: Vec<NodeId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Exit {
     pub node: NodeId,
     /// A description of the exit that is printed after the node name, such as `went down: exit status 3`.
@@ -64,18 +74,18 @@ pub struct Exit {
 }
 
 /// How a peer that went down is related to the test.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Relation {
     Linked,
     /// The peer is not linked, but it is the test's only node.
     Only,
     /// The peer is not linked, so the test might not be using it.
     Unlinked,
-    /// The peer is not linked, and a test has expected its exit.
+    /// A test has expected the exit of this unlinked peer, or the option `crashes` says to ignore it.
     Expected,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Panic {
     pub node: NodeId,
     /// The source location of the panic. For a panic in a library, this is the calling line in the user's code, if
@@ -92,9 +102,11 @@ pub struct Panic {
     /// The exit status or the signal, if the panic terminated the node.
     pub status: Option<String>,
     pub role: Role,
+    /// How many calls and requests the nodes are known to have answered between the panic and the failure.
+    pub replies: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
     Original,
     /// The panic is about a poisoned lock or a closed channel, so an earlier panic may have caused it.

@@ -19,7 +19,7 @@ pub struct FirstCause {
     pub paths: Vec<Counted>,
     /// Possible causes. If `proofs` is not empty, then this field, `missing` and `facts` are all empty.
     pub candidates: Vec<Counted>,
-    pub missing: Vec<Missing>,
+    pub missing: Option<Missing>,
     pub facts: NodeFacts,
 }
 
@@ -44,6 +44,8 @@ pub enum Finding {
     Chain(Chain),
     Request(Request),
     Call(Call),
+    /// The node has not arrived at the barrier with this name. The call, if there is one, shows where the node is.
+    Absent(NodeId, String, Option<Call>),
     /// The test itself was waiting at this source location.
     Test(Place),
 }
@@ -92,6 +94,7 @@ impl Finding {
             Self::Exit(Exit { node, .. })
             | Self::Panic(Panic { node, .. })
             | Self::Stopped(node)
+            | Self::Absent(node, ..)
             | Self::Request(Request { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
@@ -110,9 +113,10 @@ impl Finding {
     pub fn parties(&self) -> &[Party] {
         match self {
             Self::Cycle(cycle) => &cycle.members,
-            Self::Chain(chain) | Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. }) => {
-                &chain.parties
-            }
+            Self::Chain(chain)
+            | Self::Request(Request { chain, .. })
+            | Self::Call(Call { chain, .. })
+            | Self::Absent(.., Some(Call { chain, .. })) => &chain.parties,
             _ => &[],
         }
     }
@@ -139,7 +143,7 @@ impl Finding {
         match self {
             Self::Exit(exit) => exit.location.iter().map(|location| (&exit.node, location)).collect(),
             Self::Panic(panic) => vec![(&panic.node, &panic.location)],
-            Self::Call(call) => {
+            Self::Call(call) | Self::Absent(.., Some(call)) => {
                 call.place.location.iter().map(|it| (&call.node, it)).chain(of_parties.skip(1)).collect()
             }
             // The end of a request's wait chain is the most informative part, so list it first.
@@ -153,7 +157,9 @@ impl Finding {
         let own: Vec<&Location> = match self {
             Self::Exit(exit) => exit.location.iter().collect(),
             Self::Panic(panic) => panic.raised_at.iter().chain([&panic.location]).collect(),
-            Self::Call(Call { place, .. }) | Self::Test(place) => place.locations.iter().collect(),
+            Self::Call(Call { place, .. }) | Self::Absent(.., Some(Call { place, .. })) | Self::Test(place) => {
+                place.locations.iter().collect()
+            }
             _ => Vec::new(),
         };
         let mut all: Vec<_> = own.into_iter().map(|location| (self.node(), location)).collect();

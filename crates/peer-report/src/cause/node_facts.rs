@@ -1,7 +1,10 @@
-//! Notable facts about the nodes of a failed test, whatever program they run: resource limits that they are close to,
-//! and errors that they have logged. These facts do not blame any node.
+//! Notable facts about the nodes of a failed test, whatever program they run: their state, what the test has done to
+//! them, the resource limits that they are close to, and what they have logged. These facts do not blame any node.
 
-mod error_lines;
+mod addresses;
+mod faults;
+mod logs;
+mod messages;
 mod pressure;
 
 use std::collections::HashMap;
@@ -11,45 +14,83 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 use serde::Serialize;
 
-pub use self::error_lines::{ErrorLine, ErrorLines};
+pub use self::addresses::Address;
+pub use self::faults::Fault;
+pub use self::logs::{LogFact, LogFacts};
+pub use self::messages::Message;
 pub use self::pressure::Pressure;
 use crate::facts::limits::Limits;
 use crate::facts::line::Line;
+use crate::facts::standing::{Port, Standing};
+use crate::facts::timeline::BandSpan;
+
+/// How many of the newest faults are kept.
+const FAULTS: usize = 3;
 
 /// The resource usage and the limits of each node that ran on this machine, keyed by node name.
 pub type Readings = HashMap<String, Limits>;
 
-/// The notable facts about the nodes of a test. Healthy nodes have none.
+/// What is known about a failed attempt, whatever its nodes run.
+#[derive(Clone, Copy, Default)]
+pub struct Scene<'a> {
+    pub nodes: &'a [Standing],
+    pub output: &'a [Line],
+    pub bands: &'a [BandSpan],
+    /// The failure message, and the time of the failure.
+    pub message: &'a str,
+    pub until: Duration,
+}
+
+/// The notable facts about the nodes of a test. Healthy and undisturbed nodes have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct NodeFacts {
     /// Each kind of resource pressure, with the nodes that are under it. Pressures that have reached a limit come
     /// first.
     pub pressures: Vec<(Pressure, Vec<NodeId>)>,
-    pub errors: ErrorLines,
+    /// The nodes that cannot answer, each with the reason.
+    pub absent: Vec<(NodeId, String)>,
+    /// The declared ports on which nothing listens.
+    pub closed: Vec<(NodeId, Port)>,
+    pub logs: LogFacts,
+    /// The newest faults, oldest first.
+    pub faults: Vec<Fault>,
+    /// The addresses of nodes in the failure message.
+    pub addresses: Vec<Address>,
 }
 
 impl NodeFacts {
-    /// Finds the facts about `nodes` in their resource readings and in their output up to `until`, the time of the
-    /// failure.
-    pub fn of(readings: &Readings, nodes: &[NodeId], output: &[Line], until: Duration) -> Self {
-        let mut pressures: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
-        for node in nodes {
-            let Some(pressure) = readings.get(&*node.name).and_then(Pressure::of) else { continue };
-            match pressures.iter_mut().find(|(other, _)| *other == pressure) {
-                Some((_, nodes)) => nodes.push(node.clone()),
-                None => pressures.push((pressure, vec![node.clone()])),
-            }
+    pub fn of(Scene { nodes, output, bands, message, until }: Scene<'_>) -> Self {
+        let mut faults = faults::all(nodes, output, bands, until);
+        let closed = nodes.iter().flat_map(|node| node.closed_ports().map(|port| (node.id.clone(), port.clone())));
+        Self {
+            pressures: pressures(nodes),
+            absent: nodes.iter().filter_map(|node| Some((node.id.clone(), node.absence.clone()?))).collect(),
+            closed: closed.collect(),
+            logs: LogFacts::of(nodes, output, &faults, until),
+            faults: faults.split_off(faults.len().saturating_sub(FAULTS)),
+            addresses: addresses::find(message, nodes),
         }
-        sort::by_key(&mut pressures, |(pressure, _)| !pressure.is_at_limit());
-        Self { pressures, errors: ErrorLines::of(nodes, output, until) }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.pressures.is_empty() && self.errors.kept.is_empty()
+        *self == Self::default()
     }
 
     /// The first node that has run out of file descriptors, or has reached one of its own memory limits.
     pub fn has_exhausted(&self) -> Option<&NodeId> {
         self.pressures.iter().find(|(pressure, _)| pressure.is_at_limit())?.1.first()
     }
+}
+
+fn pressures(nodes: &[Standing]) -> Vec<(Pressure, Vec<NodeId>)> {
+    let mut all: Vec<(Pressure, Vec<NodeId>)> = Vec::new();
+    for Standing { id, limits, .. } in nodes {
+        let Some(pressure) = limits.as_ref().and_then(Pressure::of) else { continue };
+        match all.iter_mut().find(|(other, _)| *other == pressure) {
+            Some((_, nodes)) => nodes.push(id.clone()),
+            None => all.push((pressure, vec![id.clone()])),
+        }
+    }
+    sort::by_key(&mut all, |(pressure, _)| !pressure.is_at_limit());
+    all
 }

@@ -4,11 +4,11 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Party, WayOut};
+use peer_base::diag::hang::{Activity, Chain, Cycle, End, Missing, Party, WayOut};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
-use super::evidence::{Evidence, Exit, Panic, Relation, Role};
+use super::evidence::{Evidence, Exit, MissedBarrier, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
 use super::node_facts::NodeFacts;
 
@@ -18,6 +18,9 @@ mod tests;
 /// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.
 const FATAL_WITHIN: Duration = Duration::from_secs(1);
 
+/// If the nodes have answered this many requests since a panic, the panic is no likely cause of a wrong result.
+const MANY_REPLIES: usize = 10;
+
 /// How many findings of each class are listed.
 const LISTED: usize = 3;
 
@@ -25,19 +28,24 @@ const LISTED: usize = 3;
 #[derive(Debug, Default)]
 pub struct Diagnosis {
     pub cause: Option<FirstCause>,
-    /// Findings that may be unrelated to the failure.
+    /// Spins and panics that would be proofs, but do not explain this failure. They follow the failure as facts.
+    pub bystanders: Vec<Counted>,
+    /// Weaker findings that may be unrelated to the failure.
     pub asides: Vec<Counted>,
 }
 
 pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let Evidence { symptom, hang, .. } = evidence;
-    let (mut proofs, mut paths) = (proofs(evidence), paths(evidence));
+    let mut paths = paths(evidence);
     let finished = evidence.exits.iter().find(|exit| exit.relation == Relation::Linked && !exit.is_crash);
     let is_awaited = |path: &Finding| match path {
-        Finding::Request(_) => !symptom.is_polling,
+        Finding::Request(request) => !symptom.is_polling && request.ended.is_none(),
         path => !matches!(path, Finding::Test(_)),
     };
     let has_request = symptom.has_waited && paths.iter().any(is_awaited);
+    let (mut proofs, bystanders): (Vec<_>, _) =
+        proofs(evidence).into_iter().partition(|proof| may_explain(evidence, proof, has_request));
+    let bystanders: Vec<_> = counted(bystanders).into_iter().take(LISTED).collect();
     let may_be_returned = symptom.is_returned && !symptom.is_lost_connection;
     if proofs.is_empty() && !has_request && !may_be_returned {
         // A linked peer that exited without crashing may have finished its work. Blame it only if nothing
@@ -59,9 +67,10 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
     asides.retain(|aside| !has_crash || aside.finding.before().is_some());
     asides.extend(counted(unrelated).into_iter().take(if proofs.is_empty() { LISTED } else { 0 }));
-    let shown: Vec<&Finding> = proofs.iter().chain(&asides).map(|it| &it.finding).chain(&paths).collect();
+    let listed = || proofs.iter().chain(&bystanders).chain(&asides);
+    let shown: Vec<&Finding> = listed().map(|it| &it.finding).chain(&paths).collect();
     let mut candidates = counted(candidates(evidence, &shown));
-    asides.extend(counted(events(evidence, proofs.iter().chain(&asides))));
+    asides.extend(counted(events(evidence, listed())));
     if has_crash || !symptom.has_waited {
         // After a crash, or if the test did not time out, open requests and candidates are unlikely to be the cause. An
         // open request may be a subscription, and contention does not explain a wrong result. So list them as possibly
@@ -73,13 +82,40 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     let mut paths = counted(paths);
     let is_open = proofs.is_empty() && !symptom.is_explained && !symptom.is_invalid_history;
     candidates.truncate(if is_open { LISTED } else { 0 });
-    let missing = hang.missing.iter().take(if is_open { LISTED } else { 0 }).cloned().collect();
-    let facts = if is_open { evidence.facts.clone() } else { NodeFacts::default() };
+    let missing = lone_missing(&hang.missing).filter(|_| is_open).cloned();
+    let mut facts = if is_open { evidence.facts.clone() } else { NodeFacts::default() };
     paths.truncate(if symptom.is_invalid_history { 0 } else { LISTED });
+    // A request names its port itself.
+    let is_asked = |port| paths.iter().any(|it| matches!(&it.finding, Finding::Request(it) if Some(it.port) == port));
+    facts.addresses.retain(|address| !is_asked(address.port));
     let cause = FirstCause { proofs, paths, candidates, missing, facts };
     let is_empty =
-        cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_empty() && cause.facts.is_empty();
-    Diagnosis { cause: (!is_empty).then_some(cause), asides }
+        cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_none() && cause.facts.is_empty();
+    Diagnosis { cause: (!is_empty).then_some(cause), bystanders, asides }
+}
+
+/// Whether a defect can explain the failure that the test saw. `has_request` is true if the test is known to have
+/// waited for a request or a call.
+fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool {
+    let Evidence { symptom, panics, .. } = evidence;
+    let is_named = proof.node().is_some_and(|node| symptom.nodes.contains(node));
+    match proof {
+        Finding::Chain(stall) => {
+            // A thread of its own is the right place for long work, but a runtime that stalls delays all its tasks.
+            let may_be_work = stall.parties.first().is_some_and(|it| it.is_thread && it.state == Activity::Spins);
+            is_named || is_awaited(evidence, stall) || !has_request && (symptom.has_waited || !may_be_work)
+        }
+        Finding::Panic(Panic { node, status: None, .. }) => {
+            let is_outlived = panics.iter().filter(|it| it.node == *node).all(|it| it.replies >= MANY_REPLIES);
+            !is_outlived || is_named || symptom.has_waited || symptom.is_lost_connection || symptom.is_explained
+        }
+        _ => true,
+    }
+}
+
+/// Returns a kind of task that a node lacks. A node that lacks several kinds probably has another role.
+fn lone_missing(all: &[Missing]) -> Option<&Missing> {
+    all.iter().find(|missing| all.iter().filter(|other| other.node == missing.node).count() == 1)
 }
 
 /// Returns the findings that are defects regardless of what the test saw, in the order of the table in
@@ -161,7 +197,10 @@ fn is_awaited(evidence: &Evidence, stall: &Chain) -> bool {
 fn unlinked_exit(evidence: &Evidence) -> Option<&Exit> {
     let unexpected = evidence.exits.iter().filter(|exit| matches!(exit.relation, Relation::Only | Relation::Unlinked));
     let (exit, symptom) = (unexpected.min_by_key(|exit| !exit.is_crash)?, &evidence.symptom);
-    let is_missed = symptom.has_waited || symptom.is_lost_connection || symptom.nodes.contains(&exit.node);
+    // A request that is stuck in a running node explains a time-out better, unless the test was polling.
+    let is_stuck = !symptom.is_polling
+        && evidence.hang.requests.iter().any(|it| it.node != exit.node && !it.chain.parties.is_empty());
+    let is_missed = symptom.has_waited && !is_stuck || symptom.is_lost_connection || symptom.nodes.contains(&exit.node);
     (exit.relation == Relation::Only || is_missed).then_some(exit)
 }
 
@@ -185,6 +224,12 @@ fn of_exit(evidence: &Evidence, exit: &Exit) -> Finding {
 /// location is included instead.
 fn paths(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, hang, .. } = evidence;
+    // The nodes that have arrived at a barrier only wait for the others.
+    if let Some(MissedBarrier { name, missing }) = evidence.barrier.as_ref().filter(|it| !it.missing.is_empty()) {
+        let call =
+            |node: &NodeId| evidence.calls.iter().filter(|call| call.node == *node).min_by_key(|call| !call.is_awaited);
+        return missing.iter().map(|it| Finding::Absent(it.clone(), name.clone(), call(it).cloned())).collect();
+    }
     // A cast does not wait for the function that it starts, so the test is normally not waiting for such a function.
     // Include these functions only if the test failed at a barrier.
     let mut calls: Vec<_> = evidence.calls.iter().filter(|call| call.is_awaited || symptom.is_barrier).collect();
@@ -221,7 +266,11 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
             all.push(finding);
         }
     }
-    let others = calls.iter().filter(|call| call.is_awaited).cloned().map(Finding::Call);
+    let others = calls
+        .iter()
+        .filter(|call| call.is_awaited && evidence.barrier.as_ref().is_none_or(|it| it.missing.is_empty()))
+        .cloned()
+        .map(Finding::Call);
     all.extend(others.filter(|call| !shown.contains(&call)));
     all
 }
@@ -260,6 +309,9 @@ fn is_equal(a: &Finding, b: &Finding) -> bool {
         (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
         (Finding::Stopped(_), Finding::Stopped(_)) => true,
         (Finding::Call(a), Finding::Call(b)) => (&a.function, &a.place) == (&b.function, &b.place),
+        (Finding::Absent(.., a), Finding::Absent(.., b)) => {
+            a.as_ref().map(|it| &it.place) == b.as_ref().map(|it| &it.place)
+        }
         (Finding::Cycle(_), Finding::Cycle(_)) | (Finding::Chain(_), Finding::Chain(_)) => {
             has_places_of(a, b) && has_places_of(b, a)
         }

@@ -4,13 +4,13 @@ use std::fmt;
 
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::timeline::Activity;
 use crate::facts::limits::Limits;
 
 /// A peer as it was when its test ended.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Description {
     pub id: NodeId,
     /// The full name, `name@host`.
@@ -20,6 +20,10 @@ pub struct Description {
     /// The state of the peer at the time of the snapshot, and whether the peer was paused.
     pub state: String,
     pub is_running: bool,
+    /// False if the peer's start has failed, or has not finished.
+    pub has_started: bool,
+    /// Whether the peer was sampled and then killed, because its stop hung.
+    pub has_hung: bool,
     /// Why the peer crashed, if it did.
     pub crash: Option<String>,
     /// The source location that `crash` names.
@@ -40,8 +44,10 @@ pub struct Description {
     pub network: Option<String>,
     pub output: String,
     /// What the peer did during the attempt. Like the next two fields, it is collected only for a bundle.
+    #[serde(skip_deserializing)]
     pub activities: Vec<Activity>,
     /// The peer's resource usage and limits at the time of the failure.
+    #[serde(skip_deserializing)]
     pub limits: Option<Limits>,
     /// Whether the peer runs an older release or an installed program, whose source paths do not refer to this workspace.
     pub is_foreign: bool,
@@ -51,6 +57,15 @@ impl Description {
     /// Returns the peer's full name, preceded by its label if it has one.
     pub fn title(&self) -> String {
         self.id.label.as_ref().map_or_else(|| self.node.clone(), |label| format!("{label} {}", self.node))
+    }
+
+    /// Returns the peer's state and what it is doing, in one line.
+    pub fn doing(&self) -> String {
+        let barriers = self.barriers.iter().map(|barrier| format!("; at barrier {barrier}"));
+        let calls = self.calls.iter().map(|call| format!("; in call {call}"));
+        let last_err = self.last_err.iter().map(|call| format!("; last `Err`: {call}"));
+        let network = self.network.iter().map(|hint| format!("; {hint}"));
+        self.state.clone() + &barriers.chain(calls).chain(last_err).chain(network).collect::<String>()
     }
 
     /// Returns the description without the peer's output. For a running peer, the command line is omitted too.

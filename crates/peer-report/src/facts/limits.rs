@@ -46,4 +46,6 @@ pub struct Limits {
     /// The usage of each memory limit that is set, in bytes.
     pub memory: Vec<(MemoryLimit, Usage)>,
     pub listeners: Vec<Listener>,
+    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process has them.
+    pub open_ports: Vec<u16>,
 }

@@ -3,9 +3,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     /// The time of the line, relative to the start of its scope.
     pub at: Duration,
@@ -18,7 +18,7 @@ pub struct Line {
 }
 
 /// Who wrote a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LineKind {
     /// Output of a peer, or part of a panic message from the test.
     Output,
@@ -29,6 +29,12 @@ pub enum LineKind {
 }
 
 impl Line {
+    /// The first clause of a note, without the `[peer]` before it.
+    pub fn note(&self) -> &str {
+        let text = self.text.split_once("] ").map_or(&*self.text, |(_, text)| text);
+        text.split_once("; ").map_or(text, |(first, _)| first)
+    }
+
     pub fn bytes(&self) -> usize {
         self.node.len() + " | ".len() + self.text.len()
     }

@@ -1,7 +1,6 @@
-//! Recognises the lines in which a server reports an error.
+//! Recognises the lines in which a server reports an error or a warning.
 //!
-//! If a line has a log level, the level decides whether it is an error. Only a line without a level is judged by its
-//! wording.
+//! If a line has a log level, the level decides. Only a line without a clear level is judged by its wording.
 
 mod formats;
 #[cfg(test)]
@@ -11,32 +10,47 @@ mod wording;
 use std::borrow::Cow;
 
 use peer_base::util::truncate;
+use serde::Serialize;
 
-use self::formats::{Level, LogEntry};
+pub use self::formats::without_time;
+use self::formats::{LogEntry, Written};
 use crate::foreign::logged_panic::logged;
 
 /// The maximum number of bytes that are examined in each line.
-const READ: usize = 4 << 10;
+pub(super) const READ: usize = 4 << 10;
 
-/// Whether a line of output reports an error.
-pub fn is_error(line: &str) -> bool {
-    reports_error(&LogEntry::of(&plain(line)))
+/// How serious a line is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+pub enum Level {
+    /// Any line that is neither a warning nor an error.
+    Info,
+    Warning,
+    Error,
 }
 
-/// Returns the message of a line that reports an error, without its colours, its time and its level. Returns `None` for
-/// other lines.
-///
-/// Also returns `None` for a Rust panic, and for the first line of a Python traceback. The message of a traceback is in
-/// its last line.
-pub fn error_message(line: &str) -> Option<String> {
-    let line = plain(line);
-    let entry = Some(LogEntry::of(&line)).filter(reports_error)?;
-    let has_own_message = !entry.message.starts_with(wording::TRACEBACK) && logged(&line).is_none();
-    has_own_message.then(|| match (entry.message.trim(), entry.error) {
-        ("", None) => line.trim().to_owned(),
-        (message, None) | ("", Some(message)) => message.to_owned(),
-        (message, Some(error)) => format!("{message}: {error}"),
-    })
+/// What a line of output says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Logged {
+    pub level: Level,
+    /// The line without its colours, its time and its level.
+    pub message: String,
+    /// Whether the line only announces a Rust panic or a Python traceback, whose message a report takes from elsewhere.
+    pub is_heading: bool,
+}
+
+impl Logged {
+    pub fn of(line: &str) -> Self {
+        let line = plain(line);
+        let entry = LogEntry::of(&line);
+        let level = level(&entry);
+        let message = match (entry.message.trim(), entry.error) {
+            ("", None) => line.trim().to_owned(),
+            (message, None) | ("", Some(message)) => message.to_owned(),
+            (message, Some(error)) => format!("{message}: {error}"),
+        };
+        let is_heading = level > Level::Info && (message.starts_with(wording::TRACEBACK) || logged(&line).is_some());
+        Self { level, message, is_heading }
+    }
 }
 
 /// A key for grouping similar messages. It omits all words that contain a digit, such as times, addresses, ports and
@@ -46,12 +60,16 @@ pub fn pattern(message: &str) -> String {
     words.filter(|word| !word.contains(|c: char| c.is_ascii_digit())).collect::<Vec<_>>().join(" ")
 }
 
-fn reports_error(entry: &LogEntry<'_>) -> bool {
+fn level(entry: &LogEntry<'_>) -> Level {
+    let is_grave = || std::iter::once(entry.message).chain(entry.error).any(wording::is_grave);
     match entry.level {
-        Some(Level::Error) => true,
-        Some(Level::Warning) => std::iter::once(entry.message).chain(entry.error).any(wording::is_shortage),
-        Some(Level::Info) => false,
-        None => wording::is_error(entry.message),
+        Some(Written::Error) => Level::Error,
+        Some(Written::Info) => Level::Info,
+        None | Some(Written::ErrorOrWarning) if wording::is_error(entry.message) => Level::Error,
+        None => Level::Info,
+        Some(_) if is_grave() => Level::Error,
+        Some(Written::WarningOrInfo) if !wording::is_error(entry.message) => Level::Info,
+        Some(_) => Level::Warning,
     }
 }
 

@@ -13,18 +13,31 @@ for (const row of rows) {
   test.result = ORDER.includes(verdict) ? verdict : "failed";
 }
 tests.sort((a, b) => ORDER.indexOf(a.result) - ORDER.indexOf(b.result));
+// Failed tests with the same cause stand together, at the place of the first one.
+const groups = new Map();
 for (const test of tests) {
-  test.rows.forEach((row, earlier) => {
-    row.cells[0].textContent = (earlier ? "↳ " : "") + row.dataset.verdict.replace("_", " ");
-    row.cells[0].className = earlier ? "dim" : test.result;
-    // The cause takes one line until it is clicked.
-    const cause = row.querySelector("pre");
-    cause.title = cause.textContent;
-    // The name of the test is above it.
-    cause.textContent = cause.title.replace(`peer test \`${row.querySelector("a").textContent}\` `, "");
-    cause.onclick = () => cause.classList.toggle("open");
-    body.append(row);
-  });
+  const key = (test.result === "failed" && test.rows[0].dataset.cause) || test;
+  groups.has(key) ? groups.get(key).push(test) : groups.set(key, [test]);
+}
+const headings = new Map();
+for (const group of groups.values()) {
+  if (group.length > 1) {
+    const heading = Object.assign(body.insertRow(), { className: "same" });
+    Object.assign(heading.insertCell(), { colSpan: 4, textContent: `${group.length} tests with the same cause` });
+    body.append(heading);
+    headings.set(heading, group);
+  }
+  for (const test of group) {
+    test.rows.forEach((row, earlier) => {
+      row.classList.toggle("grouped", group.length > 1);
+      row.cells[0].textContent = (earlier ? "↳ " : "") + row.dataset.verdict.replace("_", " ");
+      row.cells[0].className = earlier ? "dim" : test.result;
+      // The name of the test is above its cause.
+      const cause = row.querySelector("pre");
+      cause.textContent = cause.textContent.replace(`peer test \`${row.querySelector("a").textContent}\` `, "");
+      body.append(row);
+    });
+  }
 }
 for (const result of ORDER) {
   const count = tests.filter(test => test.result === result).length;
@@ -42,4 +55,5 @@ search.oninput = () => {
     const matches = test.rows.some(row => row.textContent.toLowerCase().includes(search.value.toLowerCase()));
     for (const row of test.rows) row.hidden = !matches;
   }
+  for (const [heading, group] of headings) heading.hidden = group.every(test => test.rows[0].hidden);
 };

@@ -56,7 +56,7 @@ function drawLane(name, row) {
     if (event.kind === "band" || event.kind === "healed") continue;
     const x = xOf(event.at), length = Math.max(1, xOf(endOf(event)) - x);
     if (event.kind in MARKS) marks.set(event.kind + x, event);
-    else if (event.error) errors.set(x, errors.get(x) ?? event);
+    else if (event.error || event.warning) errors.set(x, errors.get(x)?.error || !event.error ? errors.get(x) ?? event : event);
     else if (event.kind === "connection") connections.add(`M${x} ${y + 6}v3h${length}v-3`);
     else if (event.took) bars.add(`M${x} ${y}h${length}`);
     else ticks.add(`M${x} ${y - 6}v12`);
@@ -65,7 +65,7 @@ function drawLane(name, row) {
   draw("path", { d: [...ticks].join(""), style, "stroke-width": 2 });
   draw("path", { d: [...connections].join(""), class: "connection", fill: "none", "stroke-width": 1.5 });
   for (const [x, event] of errors) {
-    button({ x, y: y + 4, class: "error" }, "▲", `${seconds(event.at)}: ${event.text}`, () => showLines(event));
+    button({ x, y: y + 4, class: event.error ? "error" : "warning" }, event.error ? "▲" : "△", `${seconds(event.at)}: ${event.text}`, () => showLines(event));
   }
   // A fault covers the exit that it causes.
   for (const event of [...marks.values()].sort((a, b) => Number(b.kind === "down") - Number(a.kind === "down"))) {
@@ -98,17 +98,44 @@ function drawTimeline() {
   lanes.forEach(drawLane);
 }
 
+/** How often a node must repeat a line before the page folds it. */
+const REPEATS = 4;
+/**
+ * Keeps the first and the last of the similar lines that a node has printed between two marks, such as faults.
+ * Returns the kept events, and for each first line the number of those that are left out.
+ */
+function fold(all, chosen) {
+  const runs = new Map(), omitted = new Set(), counts = new Map();
+  let part = 0;
+  for (const event of all) {
+    if (event.kind in MARKS) part++;
+    else if (event.group !== undefined) {
+      const key = `${part} ${event.group} ${event.node}`;
+      runs.has(key) ? runs.get(key).push(event) : runs.set(key, [event]);
+    }
+  }
+  for (const run of [...runs.values()].filter(run => run.length >= REPEATS)) {
+    const between = run.slice(1, -1).filter(event => event !== chosen);
+    for (const event of between) omitted.add(event);
+    counts.set(run[0], between.length);
+  }
+  return { kept: all.filter(event => !omitted.has(event)), counts };
+}
+
 // Shows the lines around `chosen`.
 function showLines(chosen = failure) {
-  const part = find("[type=search]").value.toLowerCase(), withCalls = find("[type=checkbox]").checked;
-  const matching = events.filter(event => isInRange(event) && !hidden.has(event.node) &&
+  const part = find("[type=search]").value.toLowerCase(), withCalls = find("#calls").checked;
+  const all = events.filter(event => isInRange(event) && !hidden.has(event.node) &&
     (withCalls || !WAITS.includes(event.kind)) &&
     `${short(event.node)} ${event.text}`.toLowerCase().includes(part));
+  // A search shows every match.
+  const { kept: matching, counts } = find("#fold").checked && !part ? fold(all, chosen) : { kept: all, counts: new Map() };
   const first = Math.max(0, Math.min(matching.indexOf(chosen) - MOST / 2, matching.length - MOST)), lines = find("#lines");
   lines.replaceChildren();
   for (const event of matching.slice(first, first + MOST)) {
     const row = add(lines, "div", "", event.kind.replace(/band|healed/, "fault"));
     row.classList.toggle("error", Boolean(event.error));
+    row.classList.toggle("warning", Boolean(event.warning));
     row.classList.toggle("chosen", event === chosen);
     const took = !event.took ? "" : ` · ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
@@ -116,9 +143,11 @@ function showLines(chosen = failure) {
     const text = add(row, "span"), shown = withoutTimestamp(event.text);
     if (shown !== event.text) text.title = event.text;
     withSources(text, shown + took);
+    if (counts.has(event)) add(text, "small", ` +${counts.get(event)} similar`, "repeats");
   }
   lines.scrollTop = (find(".chosen")?.offsetTop ?? 0) - lines.clientHeight * .7;
-  find("#shown").textContent = (matching.length > MOST ? `${MOST} of ` : "") + counted(matching.length, "line");
+  const shown = Math.min(MOST, matching.length);
+  find("#shown").textContent = (shown < all.length ? `${shown} of ` : "") + counted(all.length, "line");
 }
 
 function zoom(to) {
@@ -144,6 +173,6 @@ svg.onpointerdown = down => {
   };
 };
 find("#lines").style.setProperty("--names", `${longest}ch`);
-find("[type=search]").oninput = find("[type=checkbox]").onchange = () => showLines();
+find("[type=search]").oninput = find("#calls").onchange = find("#fold").onchange = () => showLines();
 find("#reset").onclick = () => zoom([0, end]);
 window.onresize = drawTimeline;

@@ -2,11 +2,14 @@
 
 use std::fmt;
 
+use peer_base::diag::location::Location;
 use peer_base::util::{timeouts, truncate};
 
-use super::findings;
 use super::nodes::seconds;
-use crate::cause::first_cause::FirstCause;
+use super::{findings, shortened};
+use crate::cause::first_cause::{Counted, FirstCause};
+use crate::cause::ranking::Diagnosis;
+use crate::foreign::backtraces;
 use crate::problem::{PanicProblem, Problem};
 use crate::report::{Declaration, Report};
 use crate::verdict::ShouldPanic;
@@ -29,6 +32,9 @@ pub(crate) struct Cause {
     /// The text that replaces `what` in the headline, if any.
     short: Option<String>,
     backtrace: Option<String>,
+    /// The source location that `subject` names.
+    location: Option<Location>,
+    bystanders: Vec<Counted>,
 }
 
 impl Cause {
@@ -56,6 +62,9 @@ impl Cause {
             Problem::UnnoticedCrash(_) | Problem::Crashed(_) => {
                 Self::new(format!("{problem}\ntest `{name}` did not expect this, so the run fails"), "")
             }
+            Problem::TimedOut(limit) => {
+                Self::new(format!("test `{name}` is still running after {}", timeouts::display(*limit)), "")
+            }
             Problem::Warned { .. } | Problem::Leaked(_) => {
                 Self::new(format!("test `{name}` has warnings, so the run fails"), &problem.to_string())
             }
@@ -67,8 +76,16 @@ impl Cause {
     pub(crate) fn of_hook(report: &Report, name: &str, problem: &Problem) -> Self {
         match problem {
             Problem::Crashed(report) => Self::new(format!("`{name}` failed because a node went down"), report),
-            Problem::UnnoticedCrash(_) => {
-                Self::new(format!("a node of `{name}` crashed and no test noticed"), &problem.to_string())
+            // No test can wait for the exit of a fixture that another process owns, so this hint differs from that of a test.
+            Problem::UnnoticedCrash(exits) => {
+                let what = if exits.iter().all(|it| it.has_hung) {
+                    "hung while stopping"
+                } else {
+                    "crashed, which no test expected"
+                };
+                let lines: Vec<&str> = exits.iter().map(|exit| &*exit.text).collect();
+                let hint = "\n  help: if a test expects this, give the peer the option `crashes`";
+                Self::new(format!("a node of `{name}` {what}"), &(lines.join("\n") + hint))
             }
             Problem::Warned { .. } => Self::new(format!("the group of `{name}` has warnings"), &problem.to_string()),
             _ => Self {
@@ -82,9 +99,18 @@ impl Cause {
         Self { subject: subject.into(), what: what.to_owned(), ..Self::default() }
     }
 
-    /// Adds the first cause: what went wrong on a node before the failure.
-    pub(crate) fn after(self, first: Option<FirstCause>) -> Self {
-        Self { first, ..self }
+    /// Adds what went wrong on the nodes before the failure, which was at `location`.
+    pub(crate) fn after(self, Diagnosis { cause, bystanders, .. }: Diagnosis, location: Option<Location>) -> Self {
+        Self { first: cause, bystanders, location, ..self }
+    }
+
+    /// Cuts the backtraces to the user's frames, and a long message to its beginning and its end.
+    pub(crate) fn shortened(self) -> Self {
+        let backtrace = self.backtrace.map(|frames| backtraces::cut(&format!("  backtrace:\n{frames}")));
+        // A single frame is the line of the panic, which the subject has.
+        let backtrace =
+            backtrace.filter(|it| it.lines().count() > 2).and_then(|it| Some(it.split_once('\n')?.1.to_owned()));
+        Self { what: shortened::message(&self.what), backtrace, ..self }
     }
 
     /// Renders the first cause, and how much later the test failed.
@@ -104,7 +130,10 @@ impl Cause {
         let mut lines = what.lines().map(str::trim).take_while(|line| !line.is_empty());
         let mut headline = self.before(true) + &self.subject.replace('\n', "; ");
         let Some(first) = lines.next() else { return headline };
-        headline = format!("{headline}: {first}");
+        // An error such as that of `eventually` begins with the location that the subject has.
+        let repeated = self.location.as_ref().map(|at| format!("` at {at} "));
+        headline =
+            format!("{headline}: {}", repeated.map_or_else(|| first.to_owned(), |it| first.replacen(&it, "` ", 1)));
         let rest: Vec<&str> = lines.collect();
         // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion if it announces a list.
         let is_labelled = |line: &&str| {
@@ -129,10 +158,10 @@ impl fmt::Display for Cause {
         if !self.what.is_empty() {
             write!(f, ":\n{}", indent(&self.what))?;
         }
-        match &self.backtrace {
-            Some(backtrace) => write!(f, "\n  backtrace:\n{}", backtrace.trim_end()),
-            None => Ok(()),
+        if let Some(backtrace) = &self.backtrace {
+            write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
         }
+        self.bystanders.iter().try_for_each(|it| write!(f, "\n{}", findings::bystander(it)))
     }
 }
 
@@ -181,7 +210,8 @@ fn of_body(report: &Report, test: &Declaration, problem: Option<&Problem>) -> Ca
         }
         Some(problem @ Problem::UnnoticedCrash(exits)) => {
             let who = if exits.len() == 1 { "a node" } else { "nodes" };
-            Cause::new(format!("({place}) passed, but {who} crashed unnoticed"), &problem.to_string())
+            let what = if exits.iter().all(|it| it.has_hung) { "hung while stopping" } else { "crashed unnoticed" };
+            Cause::new(format!("({place}) passed, but {who} {what}"), &problem.to_string())
         }
         Some(Problem::Warned { .. }) => {
             Cause::new(format!("({place}) has warnings, which `strict` and `PEER_STRICT` forbid"), &text(problem))

@@ -1,16 +1,19 @@
-//! Renders the facts about the nodes of a failed test: their limits, and the errors that they have logged.
+//! Renders the facts about the nodes of a failed test: their limits, their state, their logs and the test's faults.
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sanitize;
 
 use super::nodes::seconds;
-use crate::cause::node_facts::{ErrorLine, NodeFacts, Pressure};
+use super::waits::list;
+use crate::cause::node_facts::{Address, Fault, LogFact, NodeFacts, Pressure};
 use crate::facts::limits::{MemoryLimit, Usage};
+use crate::facts::standing::Port;
+use crate::foreign::log_lines::Level;
 
 /// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;
 
-/// Renders the facts in at most eight lines. Returns no lines if all nodes are healthy.
+/// Renders the facts, the most telling first. Returns no lines if all nodes are healthy.
 pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
     let (shown, others) = facts.pressures.split_at(PRESSURES.min(facts.pressures.len()));
     let mut lines: Vec<String> = shown.iter().map(|(found, nodes)| pressure(found, nodes)).collect();
@@ -19,11 +22,48 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
         let verb = if others.len() == 1 { "is" } else { "are" };
         lines.push(format!("{} {verb} also near a resource limit, or slow to accept connections", subject(&others)));
     }
-    lines.extend(facts.errors.kept.iter().map(error));
-    if facts.errors.left_out > 0 {
-        lines.push(format!("the output has {}", counted(facts.errors.left_out as u64, "other error")));
+    lines.extend(absent(&facts.absent).into_iter().chain(closed(&facts.closed)));
+    lines.extend(facts.logs.shown.iter().map(logged));
+    if facts.logs.left_out > 0 {
+        lines.push(format!(
+            "the output has {} with a warning or an error",
+            counted(facts.logs.left_out as u64, "other message")
+        ));
     }
+    if !facts.faults.is_empty() {
+        lines
+            .push(format!("the test's last faults: {}", facts.faults.iter().map(fault).collect::<Vec<_>>().join("; ")));
+    }
+    lines.extend(facts.addresses.iter().map(|it| format!("in the failure, {}", address(it))));
     lines
+}
+
+fn absent(nodes: &[(NodeId, String)]) -> Option<String> {
+    let ((node, why), others) = nodes.split_first()?;
+    Some(match others {
+        [] => format!("{node} is {why}"),
+        _ if others.iter().all(|(_, other)| other == why) => {
+            format!("{} are {why}", list(&nodes.iter().map(|(node, _)| node).collect::<Vec<_>>()))
+        }
+        _ => list(&nodes.iter().map(|(node, why)| format!("{node} is {why}")).collect::<Vec<_>>()),
+    })
+}
+
+fn closed(ports: &[(NodeId, Port)]) -> Option<String> {
+    let port = |(node, Port { number, name }): &(NodeId, Port)| match name {
+        Some(name) => format!("the port {name:?} ({number}) of {node}"),
+        None => format!("the port {number} of {node}"),
+    };
+    (!ports.is_empty()).then(|| format!("nothing listens on {}", list(&ports.iter().map(port).collect::<Vec<_>>())))
+}
+
+fn fault(Fault { node, text, at, .. }: &Fault) -> String {
+    let node = node.as_ref().map(|node| format!("{node} ")).unwrap_or_default();
+    format!("{node}{text} at {}", seconds(*at))
+}
+
+fn address(Address { text, node, port_name, .. }: &Address) -> String {
+    port_name.as_ref().map_or_else(|| format!("{text} is {node}"), |name| format!("{text} is {name:?} of {node}"))
 }
 
 fn pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
@@ -40,10 +80,13 @@ fn pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
     format!("{}{each} has {}", subject(nodes), parts.join(", and "))
 }
 
-fn error(ErrorLine { text, nodes, count, first, .. }: &ErrorLine) -> String {
+fn logged(LogFact { level, text, nodes, count, first, follows, addresses }: &LogFact) -> String {
+    let verb = if *level == Level::Error { "logged" } else { "warned" };
     let times = if *count == 1 { String::new() } else { format!(" {count} times, first") };
-    let text = sanitize::text(text);
-    format!("{} logged{times} at {}: {}", subject(nodes), seconds(*first), sanitize::for_job(&text))
+    let mark = follows.as_ref().map(|fault| format!(", after the test's fault at {}", seconds(fault.at)));
+    let owners: String = addresses.iter().map(|it| format!(" [{}]", address(it))).collect();
+    let (mark, text) = (mark.unwrap_or_default(), sanitize::text(text));
+    format!("{} {verb}{times} at {}{mark}: {}{owners}", subject(nodes), seconds(*first), sanitize::for_job(&text))
 }
 
 /// Names the first node, and counts the others.
@@ -68,35 +111,46 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::cause::node_facts::Readings;
+    use crate::cause::node_facts::Scene;
     use crate::facts::limits::{Limits, Listener};
     use crate::facts::line::{Line, LineKind};
-
-    const UNTIL: Duration = Duration::from_secs(9);
+    use crate::facts::standing::Standing;
 
     fn nodes() -> Vec<NodeId> {
         (0..8).map(|at| NodeId { name: format!("n{at}").into(), label: Some(format!("nodes[{at}]").into()) }).collect()
     }
 
     fn of_limits(limits: impl IntoIterator<Item = Limits>) -> NodeFacts {
-        let nodes = nodes();
-        NodeFacts::of(&nodes.iter().map(|node| node.name.to_string()).zip(limits).collect(), &nodes, &[], UNTIL)
+        let node = |(id, limits)| Standing { limits: Some(limits), ..Standing::of(id) };
+        NodeFacts::of(Scene {
+            nodes: &nodes().into_iter().zip(limits).map(node).collect::<Vec<_>>(),
+            ..Scene::default()
+        })
     }
 
     fn of_output(output: &[(u64, &str, &str)]) -> NodeFacts {
+        of_scene(&nodes().into_iter().map(Standing::of).collect::<Vec<_>>(), output, "")
+    }
+
+    fn of_scene(nodes: &[Standing], output: &[(u64, &str, &str)], message: &str) -> NodeFacts {
         let line = |&(at, node, text): &(u64, &str, &str)| Line {
             at: Duration::from_secs(at),
             node: node.to_owned(),
             text: text.to_owned(),
             is_shown: false,
-            kind: if text.starts_with("[peer]") { LineKind::Note } else { LineKind::Output },
+            kind: match text {
+                _ if text.starts_with("[peer] killed") => LineKind::Fault,
+                _ if text.starts_with("[peer]") => LineKind::Note,
+                _ => LineKind::Output,
+            },
         };
-        NodeFacts::of(&Readings::default(), &nodes(), &output.iter().map(line).collect::<Vec<_>>(), UNTIL)
+        let output = &output.iter().map(line).collect::<Vec<_>>();
+        NodeFacts::of(Scene { nodes, output, message, until: Duration::from_secs(9), bands: &[] })
     }
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
         let listeners = vec![Listener { port: 7000, unaccepted }];
-        Limits { descriptors: Some(Usage { used, limit: 96 }), listeners, ..Limits::default() }
+        Limits { descriptors: Some(Usage { used, limit: 96 }), listeners, open_ports: vec![7000], ..Limits::default() }
     }
 
     fn memory(kind: MemoryLimit, used: u64) -> Limits {
@@ -148,39 +202,41 @@ mod tests {
     }
 
     #[test]
-    fn the_first_errors_and_the_last_one_are_shown() {
+    fn equal_messages_are_one_line() {
         let facts = of_output(&[
             (2, "n2", "2026-12-26T13:20:02Z ERROR lost 127.0.0.1:7002"),
-            (3, "n2", "ERROR the disk is \x07full"),
-            (4, "n2", "ERROR no quorum"),
-            (5, "n2", "ERROR no leader"),
+            (3, "n2", "WARN the disk is \x07slow"),
             (6, "n0", "2026-12-26T13:20:06Z ERROR lost 127.0.0.1:7000"),
-            (7, "n2", "ERROR no quorum"),
             (1, "n1", "2026-12-26T13:20:01Z ERROR lost 127.0.0.1:7001"),
         ]);
         let lines = lines(&facts);
-        assert_eq!(lines[0], "`nodes[1]` and 2 more nodes logged 3 times, first at 1.000s: lost 127.0.0.1:7001");
-        assert!(lines[1].starts_with("`nodes[2]` logged at 3.000s: the disk is ") && !lines[1].contains('\x07'));
-        assert_eq!(
-            lines[2..],
-            ["`nodes[2]` logged 2 times, first at 4.000s: no quorum", "the output has 1 other error"]
-        );
+        assert!(lines[0].starts_with("`nodes[2]` warned at 3.000s: the disk is ") && !lines[0].contains('\x07'));
+        assert_eq!(lines[1..], ["`nodes[1]` and 2 more nodes logged 3 times, first at 1.000s: lost 127.0.0.1:7001"]);
     }
 
     #[test]
-    fn a_panic_is_not_repeated_as_an_error() {
-        let facts = of_output(&[
-            (1, "n0", "thread 'kv' panicked at src/kv.rs:3:5:"),
-            (2, "n1", "ERROR no leader"),
-            (3, "n0", "assertion `left == right` failed: three are a quorum"),
-            (4, "n0", "ERROR no quorum"),
-        ]);
-        assert_eq!(lines(&facts), ["`nodes[1]` logged at 2.000s: no leader", "`nodes[0]` logged at 4.000s: no quorum"]);
+    fn the_state_of_the_nodes_and_the_faults_are_named() {
+        let node =
+            |(id, number)| Standing { ports: vec![Port { number, name: Some("rpc".into()) }], ..Standing::of(id) };
+        let mut nodes: Vec<_> = nodes().into_iter().zip([7000, 28907, 28908, 28909]).map(node).collect();
+        (nodes[0].limits, nodes[3].limits) = (Some(sockets(9, 0)), Some(sockets(9, 0)));
+        nodes[1..3].iter_mut().for_each(|node| node.absence = Some("down: killed".to_owned()));
+        nodes[2].stops.push(Duration::from_secs(4));
+        let output = [(1, "n1", "[peer] killed by `kill`"), (2, "n0", "ERROR link to peer lost port=28907")];
+        let expected = [
+            "`nodes[1]` and `nodes[2]` are down: killed",
+            "nothing listens on the port \"rpc\" (28909) of `nodes[3]`",
+            "`nodes[0]` logged at 2.000s, after the test's fault at 1.000s: link to peer lost port=28907 \
+                [28907 is \"rpc\" of `nodes[1]`]",
+            "the test's last faults: `nodes[1]` killed by `kill` at 1.000s; `nodes[2]` stopped at 4.000s",
+            "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
+        ];
+        assert_eq!(lines(&of_scene(&nodes, &output, "127.0.0.1:28909: refused")), expected);
     }
 
     #[test]
     fn a_long_message_is_shortened() {
         let lines = lines(&of_output(&[(1, "n0", &format!("ERROR {}", "é".repeat(9000)))]));
-        assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {} ..", "é".repeat(100))]);
+        assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {0} .. {0}", "é".repeat(50))]);
     }
 }

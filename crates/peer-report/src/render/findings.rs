@@ -87,6 +87,23 @@ pub(crate) fn aside(aside: &Counted) -> String {
     }
 }
 
+/// Renders a defect that does not explain the failure.
+pub(crate) fn bystander(bystander: &Counted) -> String {
+    let replies = match bystander.finding {
+        Finding::Panic(Panic { replies, .. }) => {
+            format!("\n  the nodes served about {replies} requests or connections after that")
+        }
+        _ => String::new(),
+    };
+    format!("perhaps unrelated: {}{replies}", counted(bystander, true))
+}
+
+/// Renders the first fact about the nodes, unless [`summary`] shows it.
+pub(crate) fn first_fact(cause: &FirstCause) -> Option<String> {
+    let first = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).next();
+    first.filter(|fact| summary(cause).as_ref() != Some(fact))
+}
+
 fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
     let mut text = text(finding, with_time);
     if !others.is_empty() {
@@ -117,6 +134,12 @@ fn text(finding: &Finding, with_time: bool) -> String {
             (steps, None) => format!("{}:{steps}", unanswered(request)),
         },
         Finding::Call(call) => runs(call) + &waits::steps(&call.chain, 1),
+        Finding::Absent(node, barrier, call) => {
+            let place = call.as_ref().map(|Call { function, place, chain, .. }| {
+                format!(": it still runs `{function}`, {}{}", place.path, waits::steps(chain, 1))
+            });
+            format!("{node} did not arrive at the barrier `{barrier}`{}", place.unwrap_or_default())
+        }
         Finding::Test(place) => format!("the test was still waiting {}", place.path),
     }
 }
@@ -131,9 +154,11 @@ fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, ..
     }
 }
 
-fn unanswered(Request { node, port, waited, .. }: &Request) -> String {
+fn unanswered(Request { node, port, port_name, waited, ended, .. }: &Request) -> String {
+    let port = port_name.as_ref().map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
+    let until = ended.map(|ended| format!(", until {} before the failure", tenths(ended))).unwrap_or_default();
     match waited {
-        Some(waited) => format!("a request to {node} (port {port}) had no answer for {}", tenths(*waited)),
+        Some(waited) => format!("a request to {node} (port {port}) had no answer for {}{until}", tenths(*waited)),
         None => format!("a client of {node} (port {port}) may not have received an answer"),
     }
 }

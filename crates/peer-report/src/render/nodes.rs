@@ -1,19 +1,23 @@
 //! Renders the part of a failure report that follows the cause: the list of nodes, and their merged output.
 
+use std::borrow::Cow;
 use std::fmt::Write;
 use std::time::Duration;
 
-use peer_base::util::sanitize;
-
 use super::palette::Palette;
 use super::short_names::{ShortNames, local};
+use super::shortened;
 use crate::facts::description::Description;
 use crate::facts::line::{Line, LineKind};
-use crate::foreign::log_lines;
+use crate::foreign::log_lines::{Level, Logged};
+use crate::problem::Problem;
 use crate::report::Attempt;
 
 /// The maximum number of bands (long-lasting faults) that a text report lists. The newest are shown.
 const BANDS: usize = 30;
+/// The same for a brief report, and the most nodes that it lists one by one.
+const BRIEF_BANDS: usize = 5;
+const BRIEF_NODES: usize = 9;
 
 /// Everything that a report shows after the cause.
 #[derive(Clone, Debug)]
@@ -29,6 +33,8 @@ pub struct Details<'a> {
     pub failed_at: Option<Duration>,
     /// The shell command that runs the test again.
     pub rerun: Option<&'a str>,
+    /// Whether to leave out what the bundle has, so that the report fits on one screen.
+    pub is_brief: bool,
 }
 
 impl<'a> Details<'a> {
@@ -43,6 +49,7 @@ impl<'a> Details<'a> {
             repeats: false,
             failed_at: None,
             rerun: None,
+            is_brief: false,
         }
     }
 
@@ -53,8 +60,15 @@ impl<'a> Details<'a> {
     }
 
     pub fn text(&self, palette: Palette) -> String {
-        let rerun = self.rerun.map(|command| format!("\nrerun: {command}\n")).unwrap_or_default();
-        self.facts(palette) + &self.timeline(palette) + &rerun
+        let rerun = self.rerun.map(|command| format!("rerun: {command}\n"));
+        let last: String = self.paths().filter(|_| self.is_brief).chain(rerun).collect();
+        self.facts(palette) + &self.timeline(palette) + if last.is_empty() { "" } else { "\n" } + &last
+    }
+
+    /// The lines that name the directory and the bundle.
+    fn paths(&self) -> impl Iterator<Item = String> {
+        let paths = [("directory", &self.attempt.directory), ("bundle", &self.attempt.bundle.page)];
+        paths.into_iter().filter_map(|(what, path)| Some(format!("its {what}: {}\n", path.as_ref()?.display())))
     }
 
     /// The short name of each node, for the node column of the output.
@@ -69,11 +83,8 @@ impl<'a> Details<'a> {
         for barrier in &self.barriers {
             let _ = writeln!(text, "\nat barrier: {barrier}");
         }
-        if let Some(directory) = &self.attempt.directory {
-            let _ = writeln!(text, "\nits directory: {}", directory.display());
-        }
-        if let Some(page) = &self.attempt.bundle.page {
-            let _ = writeln!(text, "\nits bundle: {}", page.display());
+        if !self.is_brief {
+            text.extend(self.paths().map(|line| format!("\n{line}")));
         }
         if !self.comments.is_empty() {
             text.push_str("\ncomments:\n");
@@ -89,12 +100,13 @@ impl<'a> Details<'a> {
     }
 
     fn band_list(&self, text: &mut String) {
+        let most = if self.is_brief { BRIEF_BANDS } else { BANDS };
         let _ = match self.attempt.bands.len() {
             0 => return,
-            1..=BANDS => writeln!(text, "\nfaults:"),
-            all => writeln!(text, "\nthe last {BANDS} of {all} faults:"),
+            all if all <= most => writeln!(text, "\nfaults:"),
+            all => writeln!(text, "\nthe last {most} of {all} faults:"),
         };
-        for band in &self.attempt.bands[self.attempt.bands.len().saturating_sub(BANDS)..] {
+        for band in &self.attempt.bands[self.attempt.bands.len().saturating_sub(most)..] {
             let end = if band.is_healed { seconds(band.at + band.took) } else { "the end".to_owned() };
             let _ = writeln!(text, "{:>9} to {end:<8} {}", seconds(band.at), band.text);
         }
@@ -107,6 +119,12 @@ impl<'a> Details<'a> {
         let plural = if nodes.len() == 1 { "" } else { "s" };
         let _ = writeln!(text, "\n{} node{plural}{whose}:", nodes.len());
         let names = self.short_names();
+        // The options of the nodes that have started may show what is wrong with one that has not.
+        let is_failed_start = matches!(self.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Boot(_)))
+            || nodes.iter().any(|node| !node.has_started);
+        if self.is_brief && !is_failed_start {
+            return brief_list(nodes, &names, palette, text);
+        }
         for node in nodes {
             // Show the last output of a node that is down, unless the timeline already contains that node's output.
             let has_lines = self.lines().any(|line| local(&line.node) == local(&node.node));
@@ -124,15 +142,20 @@ impl<'a> Details<'a> {
         }
         let names = self.short_names();
         let of_nodes = self.lines().any(|line| !line.node.is_empty());
-        let mut text = format!("\noutput of {}:\n", if of_nodes { "all nodes" } else { "the test itself" });
+        let mut text = format!("\noutput of {}", if of_nodes { "all nodes" } else { "the test itself" });
+        let folded = if self.is_brief { shortened::output(self.lines(), self.failed_at) } else { Vec::new() };
+        let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
+        let _ = match self.lines().count() {
+            _ if lines.is_empty() => return String::new(),
+            all if all == lines.len() => writeln!(text, ":"),
+            all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
+        };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
         let mark = |at| format!("{} {}\n", time(at), palette.bad("---- the failure ----"));
         let mut failed_at = self.failed_at;
-        for line in self.lines() {
+        for line in lines {
             text.extend(failed_at.take_if(|at| *at < line.at).map(mark));
-            // Color error lines red, unless a line already has its own colors.
-            let is_red = palette == Palette::Colored && !line.text.contains('\u{1b}') && is_error(line);
-            let said = if is_red { &palette.bad(&line.text) } else { &line.text };
+            let said = painted(line, palette);
             let _ = match &*line.node {
                 "" => writeln!(text, "{} {said}", time(line.at)),
                 node => writeln!(text, "{} {}| {said}", time(line.at), names.column(node, palette)),
@@ -143,9 +166,29 @@ impl<'a> Details<'a> {
     }
 }
 
-/// Whether a node reports an error in this line.
-pub fn is_error(line: &Line) -> bool {
-    line.kind == LineKind::Output && log_lines::is_error(&sanitize::text(&line.text))
+/// Lists each node in one line. Of many nodes, those that only run are counted.
+fn brief_list(nodes: &[Description], names: &ShortNames<'_>, palette: Palette, text: &mut String) {
+    let is_notable = |node: &&Description| nodes.len() <= BRIEF_NODES || node.doing() != "running";
+    let listed: Vec<_> = nodes.iter().filter(is_notable).take(BRIEF_NODES).collect();
+    for node in &listed {
+        let name = names.paint(&node.id.name, node.id.label.as_deref().unwrap_or(&node.node), palette);
+        let _ = writeln!(text, "{name}: {}", node.doing());
+    }
+    let _ = match nodes.len() - listed.len() {
+        0 => Ok(()),
+        others if listed.len() < BRIEF_NODES => writeln!(text, "{others} of them: running"),
+        others => writeln!(text, "and {others} more"),
+    };
+}
+
+/// Colors errors and warnings, unless a line already has its own colors.
+fn painted(line: &Line, palette: Palette) -> Cow<'_, str> {
+    let is_plain = palette == Palette::Colored && line.kind == LineKind::Output && !line.text.contains('\u{1b}');
+    match is_plain.then(|| Logged::of(&line.text).level) {
+        Some(Level::Error) => palette.bad(&line.text).into(),
+        Some(Level::Warning) => palette.doubtful(&line.text).into(),
+        _ => Cow::Borrowed(&line.text),
+    }
 }
 
 /// Formats a duration in the style of all reports, such as `1.234s`.

@@ -47,6 +47,10 @@ impl Palette {
         self.paint(AnsiColor::Red.on_default(), text)
     }
 
+    pub fn doubtful(self, text: impl Display) -> String {
+        self.paint(AnsiColor::Yellow.on_default(), text)
+    }
+
     /// Paints text in the color of the node with this number.
     pub fn node(self, number: usize, text: impl Display) -> String {
         self.paint(NODES[number % NODES.len()].on_default(), text)
@@ -71,9 +75,7 @@ impl Palette {
     pub fn verdict(self, verdict: &TestVerdict, text: impl Display) -> String {
         match verdict {
             TestVerdict::Passed => self.good(text),
-            TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => {
-                self.paint(AnsiColor::Yellow.on_default(), text)
-            }
+            TestVerdict::Flaky { .. } | TestVerdict::Ignored(_) | TestVerdict::Skipped(_) => self.doubtful(text),
             _ => self.bad(text),
         }
     }

@@ -6,11 +6,13 @@ use std::sync::LazyLock;
 use peer_base::util::timeouts;
 
 use super::cause::Cause;
-use super::findings;
 use super::nodes::Details;
 use super::palette::Palette;
-use crate::cause::first_cause::FirstCause;
+use super::{findings, shortened};
+use crate::cause::first_cause::{Finding, FirstCause};
 use crate::cause::ranking::Diagnosis;
+use crate::foreign::backtraces;
+use crate::foreign::log_lines::pattern;
 use crate::problem::Problem;
 use crate::report::{Attempt, Blocked, Report, Unit};
 use crate::verdict::{SkippedBy, TestVerdict};
@@ -39,6 +41,7 @@ pub struct Earlier<'a> {
     pub attempt: &'a Attempt,
     pub cause: String,
     pub headline: String,
+    is_brief: bool,
 }
 
 impl Earlier<'_> {
@@ -47,7 +50,7 @@ impl Earlier<'_> {
         let Attempt { directory, bundle, .. } = self.attempt;
         let directory = directory.as_ref().map(|directory| format!("\n  its directory: {}", directory.display()));
         let bundle = bundle.page.as_ref().map(|page| format!("\n  its bundle: {}", page.display()));
-        let output = Details::of(self.attempt).timeline(Palette::Plain);
+        let output = if self.is_brief { String::new() } else { Details::of(self.attempt).timeline(Palette::Plain) };
         let output = output.trim().lines().map(|line| format!("\n  {line}"));
         self.cause.clone() + &directory.unwrap_or_default() + &bundle.unwrap_or_default() + &output.collect::<String>()
     }
@@ -55,21 +58,30 @@ impl Earlier<'_> {
 
 impl<'a> Rendered<'a> {
     pub fn of(report: &'a Report) -> Self {
+        Self::new(report, false)
+    }
+
+    /// Like [`of`](Self::of), but leaves out the details of each attempt that has a bundle, if `may_shorten` is true.
+    pub fn new(report: &'a Report, may_shorten: bool) -> Self {
+        let is_brief = |attempt: &Attempt| may_shorten && attempt.bundle.page.is_some();
         let (last, before) = report.attempts.split_last().unwrap_or((&NOT_RUN, &[]));
-        let earlier: Vec<Earlier<'a>> = before.iter().map(|attempt| earlier(report, attempt)).collect();
+        let earlier: Vec<Earlier<'a>> =
+            before.iter().map(|attempt| earlier(report, attempt, is_brief(attempt))).collect();
         let decisive = report.decisive().filter(|attempt| report.verdict.fails() || attempt.problem.is_some());
-        let cause =
-            decisive.filter(|_| !report.verdict.is_ok()).map(|attempt| (cause(report, attempt), &attempt.labels));
+        let cause = decisive.filter(|_| !report.verdict.is_ok()).map(|attempt| (cause(report, attempt), attempt));
         let text = match &cause {
-            Some((cause, labels)) => Some(labels.apply(&cause.to_string()) + &alone(report)),
+            Some((cause, attempt)) => Some(paragraph(cause, attempt, is_brief(attempt)) + &alone(report)),
             None => earlier.first().map(Earlier::text),
         };
         let headline = cause.map_or_else(
             || format!("{} {}", report.name, word(&report.verdict)),
-            |(cause, labels)| labels.apply(&cause.headline()),
+            |(cause, attempt)| attempt.labels.apply(&cause.headline()),
         );
         let diagnosis = last.diagnosis();
-        let details = details(report, last, &diagnosis);
+        let mut details = Details { is_brief: is_brief(last), ..details(report, last, &diagnosis) };
+        if details.is_brief {
+            details.comments.iter_mut().for_each(|comment| *comment = backtraces::cut(comment));
+        }
         Self { report, last, diagnosis, cause: text, headline, earlier, details }
     }
 
@@ -103,6 +115,28 @@ impl<'a> Rendered<'a> {
         text + &self.details.text(palette)
     }
 
+    /// The first fact about the nodes, if the headline lacks it.
+    pub fn first_fact(&self) -> Option<String> {
+        let bystander = || {
+            self.diagnosis.bystanders.first().and_then(|it| Some(findings::bystander(it).lines().next()?.to_owned()))
+        };
+        bystander().or_else(|| findings::first_fact(self.diagnosis.cause.as_ref()?))
+    }
+
+    /// A text that is equal for failures with the same cause: the same source location in a node, or else the same
+    /// failure at the same place.
+    pub fn cause_key(&self) -> Option<String> {
+        let head = self.diagnosis.cause.as_ref().and_then(FirstCause::head);
+        let site = head.and_then(|head| Some(head.sites().first()?.1.clone()));
+        let problem = self.last.problem.as_ref()?.innermost();
+        match (site, head, problem) {
+            (Some(site), ..) => Some(site.to_string()),
+            (_, Some(Finding::Exit(exit)), _) => Some(exit.what.clone()),
+            (.., Problem::UnnoticedCrash(crashes)) => Some(crashes.first()?.location.as_ref()?.to_string()),
+            _ => Some(format!("{}: {}", problem.location()?, pattern(problem.message().lines().next()?))),
+        }
+    }
+
     /// The text that nextest should show as the reason for the failure, unless the test's own panic message says it all.
     pub fn reason_for_nextest(&self) -> Option<String> {
         let attempt = self.report.decisive()?;
@@ -119,8 +153,8 @@ impl<'a> Rendered<'a> {
 }
 
 fn cause(report: &Report, attempt: &Attempt) -> Cause {
-    let first = attempt.diagnosis().cause;
-    let hangs = first.as_ref().is_some_and(FirstCause::is_hang);
+    let diagnosis = attempt.diagnosis();
+    let hangs = diagnosis.cause.as_ref().is_some_and(FirstCause::is_hang);
     let problem = attempt.problem.clone().map(|problem| if hangs { problem.without_timeout_hint() } else { problem });
     let cause = match (&report.unit, &problem) {
         (Unit::Test(test), problem) => Cause::of_test(report, test, problem.as_ref()),
@@ -128,14 +162,32 @@ fn cause(report: &Report, attempt: &Attempt) -> Cause {
         (Unit::Hook, Some(problem)) => Cause::of_hook(report, &report.name, problem),
         (_, None) => Cause::default(),
     };
-    cause.after(first)
+    cause.after(diagnosis, problem.and_then(|problem| problem.location().cloned()))
 }
 
-fn earlier<'a>(report: &Report, attempt: &'a Attempt) -> Earlier<'a> {
+/// Renders a cause. A brief report shortens it, and adds the code of the first finding, or else that of the failure.
+fn paragraph(cause: &Cause, attempt: &Attempt, is_brief: bool) -> String {
+    if !is_brief {
+        return attempt.labels.apply(&cause.to_string());
+    }
+    let (text, first) = (attempt.labels.apply(&cause.clone().shortened().to_string()), attempt.diagnosis().cause);
+    let mut locations = Vec::new();
+    match first.as_ref().and_then(FirstCause::head) {
+        Some(Finding::Test(place)) => locations.extend(place.location.clone()),
+        head => locations.extend(head.map(Finding::sites).unwrap_or_default().first().map(|it| it.1.clone())),
+    }
+    // The message of an error may name a line in a node, which says more than the line of its `?`.
+    let is_of_node = attempt.evidence.as_ref().is_some_and(|evidence| evidence.symptom.is_explained);
+    locations.extend(attempt.problem.iter().flat_map(Problem::locations).skip(usize::from(is_of_node)));
+    locations.extend(attempt.problem.iter().filter_map(Problem::location).cloned());
+    locations.iter().find_map(|it| shortened::with_source(&text, it, &attempt.bundle.sources)).unwrap_or(text)
+}
+
+fn earlier<'a>(report: &Report, attempt: &'a Attempt, is_brief: bool) -> Earlier<'a> {
     let cause = cause(report, attempt);
     let blocked = attempt.blocked.iter().map(|by| format!("\n  {}", blocked(by)));
     let headline = attempt.labels.apply(&cause.headline());
-    Earlier { attempt, headline, cause: attempt.labels.apply(&cause.to_string()) + &blocked.collect::<String>() }
+    Earlier { attempt, headline, is_brief, cause: paragraph(&cause, attempt, is_brief) + &blocked.collect::<String>() }
 }
 
 /// Collects the details of the last attempt. Any failures besides the main cause are added as comments.

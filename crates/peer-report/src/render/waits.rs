@@ -32,6 +32,11 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         add(&mut text, &line, party);
     }
     let _ = match &chain.end {
+        End::Unknown
+            if chain.parties.last().is_some_and(|last| last.state == Activity::Waits(Some(WaitKind::Reply))) =>
+        {
+            write!(text, "\n  the chain is lost here: no thread or task was found that owes this reply")
+        }
         End::Unknown | End::Cycle => Ok(()),
         End::Unseen(_) if chain.parties.is_empty() => Ok(()),
         End::Loop => write!(text, "\n  the last thread or task waits for one of those above"),

@@ -27,6 +27,7 @@ fn failed() -> Report {
         before: Duration::from_secs(1),
         status: None,
         role: Role::Original,
+        replies: 0,
     };
     let attempt = Attempt {
         problem: Some(Problem::error("refused at tests/it.rs:3:9")),

@@ -1,12 +1,21 @@
 //! The steps of a scope's end, which change how later incidents are judged.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use crate::api::incident::Incident;
+use peer_base::diag::reason::Reason;
+
+use crate::api::incident::{Dropped, Incident};
+use crate::api::teardown::{GAP, ServerDrop};
 use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::warning::{Policy, Warning};
+
+/// An exit within this time of the test's return may follow from the drop of the test's variables.
+const RETURNING: Duration = Duration::from_millis(100);
+
+/// How many drops are remembered.
+const DROPS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct ScopeEnd {
@@ -17,6 +26,14 @@ pub(super) struct ScopeEnd {
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
     /// those that were already exiting, and those that were not stopped.
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
+    /// When the code of the test first returned.
+    pub(super) returned: Option<Instant>,
+    /// Whether the peers are those of a group, which outlive the code that has started them.
+    pub(super) is_of_group: bool,
+    /// The latest drops of servers.
+    drops: VecDeque<ServerDrop>,
+    /// The drops that turned out to begin a teardown, each with the end of that teardown.
+    pub(super) teardowns: Vec<(ServerDrop, Instant)>,
     /// The first wait of each node that the end of the scope has failed.
     broken_waits: HashMap<String, BrokenWait>,
 }
@@ -37,6 +54,38 @@ impl ScopeEnd {
         let wait = self.broken_waits.entry(node.to_owned()).or_insert(BrokenWait { at: now, text, next_wait: None });
         if self.afterwards.is_some() {
             wait.next_wait.get_or_insert(now);
+        }
+    }
+
+    pub(super) fn dropped(&mut self, server: &ServerDrop) {
+        self.drops.push_front(server.clone());
+        self.drops.truncate(DROPS);
+    }
+
+    pub(super) fn follows_teardown(&self, incident: &Incident) -> bool {
+        matches!(incident, Incident::Exit(exit) if self.is_in_teardown(&exit.node, exit.at))
+    }
+
+    pub(super) fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
+        self.teardowns_until(at).any(|teardown| teardown.may_explain(node, at))
+    }
+
+    fn teardowns_until(&self, at: Instant) -> impl Iterator<Item = &ServerDrop> {
+        self.teardowns.iter().filter(move |(_, end)| at < *end + GAP).map(|(first, _)| first)
+    }
+
+    /// Returns what the test dropped just before a peer exited with a status of its own.
+    pub(super) fn dropped_before(&self, incident: &Incident) -> Option<Dropped> {
+        let Incident::Exit(exit) = incident else { return None };
+        let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
+        let server = self.teardowns_until(exit.at).chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
+        let is_returning =
+            !self.is_of_group && self.returned.is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
+        match server {
+            _ if exit.ending.exit.is_trap() => None,
+            Some(server) => Some(Dropped::Server(Arc::clone(&server.node))),
+            None if exit.was_stopping() || !matches!(exit.ending.exit, Reason::Exited(_)) => None,
+            None => is_returning.then_some(Dropped::Variables),
         }
     }
 

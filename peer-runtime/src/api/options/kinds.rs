@@ -322,4 +322,4 @@ macro_rules! env_from {
         }
     )* };
 }
-env_from!(&str, String, &String, &OsStr, OsString, &Path, PathBuf);
+env_from!(&str, String, &String, &OsStr, OsString, &Path, PathBuf, &PathBuf);

@@ -34,7 +34,7 @@ fn announced(ending: Ending) -> Ending {
 }
 
 fn end(ending: &Ending) -> End<'_> {
-    End { ending, peer: LINKED, is_late: false, observed: &[] }
+    End { ending, peer: LINKED, is_late: false, follows_teardown: false, observed: &[] }
 }
 
 fn verdict(end: End<'_>) -> Judgement {
@@ -152,6 +152,14 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 }
 
 #[test]
+fn after_the_guard_of_another_server_only_a_trap_fails() {
+    let after = |ending| verdict(End { follows_teardown: true, ..end(&ending) });
+    let followers = [unasked(Reason::Exited(1)), announced(unasked(Reason::Exited(101)))];
+    assert_eq!(followers.map(after), [Judgement::Warns(Concern::InTeardown); 2]);
+    assert_eq!([Reason::Exited(0), SEGFAULT].map(unasked).map(after), [Judgement::Asked, FAILS]);
+}
+
+#[test]
 fn after_the_end_of_the_scope_only_a_trap_or_an_announced_death_fails() {
     let late = |ending| verdict(End { is_late: true, ..end(&ending) });
     assert_eq!([Reason::Exited(1), ABORTED].map(unasked).map(late), [Judgement::Warns(Concern::InFinalStop); 2]);
@@ -198,7 +206,7 @@ fn the_crash_status_of_a_shell_is_judged_like_the_signal() {
         for (peer, observed) in peers.as_flattened().iter().flat_map(|peer| readings.map(|it| (*peer, it))) {
             for context in [Context::Test, Context::Nemesis, Context::Recovery] {
                 for is_late in [false, true] {
-                    let of = |ending| End { ending, peer, is_late, observed };
+                    let of = |ending| End { ending, peer, is_late, follows_teardown: false, observed };
                     let [expected, found] =
                         [&direct, &by_shell].map(|it| judge(Facts::End(of(it)), context, Policy::default()));
                     assert_eq!(found, expected, "{:?} in {context:?}", of(&by_shell));

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use peer_base::diag::backtrace::users_location;
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::truncate;
@@ -10,12 +11,19 @@ use super::crashes::Report;
 
 /// The maximum length of a line that explains an exit, in bytes. Longer lines are truncated.
 const LONGEST: usize = 300;
+/// The headings of the parts that follow the first line of an error.
+const SECTIONS: [&str; 3] = ["Caused by:", "Location:", "Stack backtrace:"];
 const ABORTED: Reason = Reason::Killed(6);
 
 /// The part of a process's output that explains its exit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LastWords {
     Panic {
+        location: Location,
+        message: String,
+    },
+    /// The last error of a program that failed, and the user's line at which it was created.
+    Error {
         location: Location,
         message: String,
     },
@@ -33,7 +41,11 @@ impl LastWords {
 
     /// Finds the explanation in the `output` of a process that went down for `reason`, and printed no report of it.
     pub(crate) fn find(output: &str, reason: &Reason) -> Option<Self> {
-        let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+        let lines: Vec<&str> = output.lines().filter(|line| !line.trim().is_empty()).collect();
+        if let Some(error) = matches!(reason, Reason::Exited(1..)).then(|| Self::of_error(&lines)).flatten() {
+            return Some(error);
+        }
+        let lines: Vec<&str> = lines.into_iter().map(str::trim).collect();
         let line = match (reason, &lines[..]) {
             // Each C library has its own wording for a failed assertion.
             (&ABORTED, _) => lines.iter().rfind(|line| line.contains("ssertion "))?,
@@ -47,6 +59,43 @@ impl LastWords {
         };
         Some(Self::Line(truncate::start(line, LONGEST).to_owned()))
     }
+
+    /// Reads an error that ends with sections, such as the causes and the backtrace that `anyhow` and `eyre` print, or
+    /// with the indented frames of a stack.
+    fn of_error(lines: &[&str]) -> Option<Self> {
+        let is_heading = |line: &str| SECTIONS.iter().any(|heading| line.eq_ignore_ascii_case(heading));
+        let is_frame = |line: &str| line.trim_start().split_once(": ").is_some_and(|(it, _)| it.parse::<u32>().is_ok());
+        let is_part = |line: &&str| {
+            is_heading(line)
+                || is_frame(line)
+                || line.starts_with("  ")
+                || line.starts_with('\t')
+                || line.contains("RUST_BACKTRACE")
+        };
+        let at = lines.iter().rposition(|line| !is_part(line))?;
+        let (first, rest) = (lines[at].trim(), &lines[at + 1..]);
+        let section = |heading: &str| {
+            let start = rest.iter().position(|line| line.eq_ignore_ascii_case(heading)).map_or(rest.len(), |at| at + 1);
+            rest[start..].iter().copied().take_while(|line| !is_heading(line))
+        };
+        let has_stack = rest.iter().any(|line| line.trim_start().starts_with("at "));
+        if !has_stack && !rest.iter().any(|line| is_heading(line)) {
+            return None;
+        }
+        // color-eyre lists all errors below an `Error:` without text.
+        let listed = rest.iter().copied().take_while(|line| first.ends_with(':') && is_frame(line));
+        let causes = listed.chain(section(SECTIONS[0])).filter(|line| !line.contains("RUST_BACKTRACE"));
+        let cause =
+            |line: &str| line.split_once(": ").filter(|_| is_frame(line)).map_or(line, |it| it.1).trim().to_owned();
+        let message =
+            std::iter::once(first.trim_end_matches(':').to_owned()).chain(causes.map(cause)).collect::<Vec<_>>();
+        let message = truncate::start(&message.join(": "), LONGEST).to_owned();
+        let named = section(SECTIONS[1]).next().and_then(|line| Location::parse(line.trim()));
+        Some(match named.or_else(|| users_location(&section(SECTIONS[2]).collect::<Vec<_>>().join("\n"), "")) {
+            Some(location) => Self::Error { location, message },
+            None => Self::Line(message),
+        })
+    }
 }
 
 /// Formats the explanation as one line.
@@ -54,6 +103,7 @@ impl fmt::Display for LastWords {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Panic { location, message } => write!(f, "panicked at {location}: {message}"),
+            Self::Error { location, message } => write!(f, "{message}, at {location}"),
             Self::Line(line) => f.write_str(line),
         }
     }
@@ -75,6 +125,27 @@ mod tests {
         assert_eq!(explanation(assertion, ABORTED).unwrap(), "Assertion failed: term >= own (raft.c: vote: 7)");
         let full = "starting\n[peer] no space left on device\n\n";
         assert_eq!(explanation(full, Reason::Exited(3)).unwrap(), "[peer] no space left on device");
+        let frames = "   0: anyhow::new\n  at /c/registry/src/x/anyhow-1.0.1/src/e.rs:1:2\n   1: kv::open\n  at ./src/store.rs:80:5\n 131: _start\n";
+        for (text, expected) in [
+            (format!("up\nError: no log\n\nStack backtrace:\n{frames}"), "Error: no log, at src/store.rs:80:5"),
+            ("Error: no log\n\nCaused by:\n    0: open\n    1: denied\n".to_owned(), "Error: no log: open: denied"),
+            (
+                "ERROR kv: no log\n\nCaused by:\n    denied\n\nStack backtrace:\n   0: _start".to_owned(),
+                "ERROR kv: no log: denied",
+            ),
+            (
+                "Error: \n   0: no log\n\nLocation:\n   src/kv.rs:3\n\nBacktrace omitted. Run with RUST_BACKTRACE=1"
+                    .to_owned(),
+                "Error: no log, at src/kv.rs:3",
+            ),
+            (
+                "java.io.EOFException: no log\n\tat Kv.main(Kv.java:3)\n\t... 2 more".to_owned(),
+                "java.io.EOFException: no log",
+            ),
+            ("cannot read the options\n  line 3 is empty".to_owned(), "line 3 is empty"),
+        ] {
+            assert_eq!(explanation(&text, Reason::Exited(1)).unwrap(), expected);
+        }
         let unexplained = [Reason::Exited(0), Reason::Killed(9), Reason::Killed(11), ABORTED];
         assert!(unexplained.into_iter().all(|reason| explanation(full, reason).is_none()));
     }

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::sort;
 use peer_report::facts::timeline::{Activity, ActivityKind};
 
@@ -31,6 +32,11 @@ impl Snapshot {
             took,
         };
         all.into_iter().map(activity).collect()
+    }
+
+    /// Returns the threads and tasks that the peer had when it was killed because its stop hung.
+    pub fn hung_stacks(&self) -> Option<NodeStacks> {
+        self.peer.crash_site.hung.get().cloned()
     }
 
     /// Returns the information that a bundle needs to find the peer's files.

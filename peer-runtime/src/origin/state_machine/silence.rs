@@ -93,7 +93,7 @@ fn an_abnormal_end_is_silent_only_if_the_test_asked_for_it_or_read_it() {
         let bond = *[Bond::Starting, Bond::Unlinked, Bond::Loose, Bond::Linked, Bond::Fatal].choose(random).unwrap();
         let crashes = *[Crashes::Fail, Crashes::Fail, Crashes::Report, Crashes::Ignore].choose(random).unwrap();
         let peer = Traits { bond, is_tool: random.random(), crashes: None };
-        let end = End { ending: &ending, peer, is_late: random.random(), observed: &observed };
+        let end = End { ending: &ending, peer, is_late: random.random(), follows_teardown: false, observed: &observed };
         let context = *[Context::Test, Context::Nemesis, Context::Recovery].choose(random).unwrap();
         let verdict = |is_strict| judge(Facts::End(end), context, Policy { crashes, is_strict, ..Policy::default() });
 

@@ -38,3 +38,8 @@ impl Functions {
         }
     }
 }
+
+/// Whether the mangled name of one of these functions contains one of `parts`.
+pub fn name_contains(functions: &[usize], parts: &'static [&'static str]) -> bool {
+    functions.iter().any(|function| Functions { parts, exist: true }.contain(*function))
+}

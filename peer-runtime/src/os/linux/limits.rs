@@ -69,7 +69,14 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
         resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
         memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
         listeners: listeners.into_values().collect(),
+        open_ports: open_ports(Proc::Id(pids[0])),
     }
+}
+
+/// A daemon or a container's proxy may own the socket of a node, so this reads the whole network namespace.
+fn open_ports(process: Proc) -> Vec<u16> {
+    let listeners = process.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
+    listeners.chain(process.udp_table()).map(|row| row.local.port()).collect()
 }
 
 struct Process {

@@ -1,25 +1,34 @@
-//! Accesses the standard error of the parent process.
+//! Accesses the standard error of an ancestor of this process.
 
 use std::fs::{self, File, OpenOptions};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, getppid, pidfd_getfd, pidfd_open};
+use rustix::fs::{OFlags, fcntl_setfl};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use crate::os::procfs::Proc;
 
 /// Opens the standard error of the parent process. Returns `None` if it is the same file as the standard error of this
 /// process.
 pub fn stderr_of_parent() -> Option<File> {
-    let parent = getppid()?;
-    let path = Proc::Id(parent.as_raw_nonzero().get().unsigned_abs()).descriptor(2);
-    let (theirs, ours) = (fs::metadata(&path).ok()?, fs::metadata(Proc::Own.descriptor(2)).ok()?);
-    if (theirs.dev(), theirs.ino()) == (ours.dev(), ours.ino()) {
-        return None;
-    }
-    // Reopen the parent's standard error if possible, and otherwise duplicate its descriptor. A socket cannot be
-    // reopened. A regular file must not be reopened: it would get a separate offset, and the parent would overwrite
-    // what this process writes.
-    let reopen = || OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok();
-    let duplicate = || pidfd_getfd(pidfd_open(parent, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
-    (!theirs.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
+    let parent = std::os::unix::process::parent_id();
+    let identity = |process: Proc| fs::metadata(process.descriptor(2)).ok().map(|file| (file.dev(), file.ino()));
+    (identity(Proc::Id(parent))? != identity(Proc::Own)?).then(|| open(parent, OFlags::NONBLOCK))?
+}
+
+/// Opens the standard error of the process `pid`, for a child that expects its writes to block.
+pub fn stderr_of(pid: u32) -> Option<File> {
+    open(pid, OFlags::empty())
+}
+
+fn open(pid: u32, flags: OFlags) -> Option<File> {
+    let (path, pid) = (Proc::Id(pid).descriptor(2), Pid::from_raw(pid.try_into().ok()?)?);
+    // Reopen the file if possible, and otherwise duplicate its descriptor. A socket cannot be reopened. A regular file
+    // must not be reopened: it would get a separate offset, and its owner would overwrite what this process writes.
+    let reopen = || {
+        let file = OpenOptions::new().append(true).custom_flags(libc::O_NOCTTY | libc::O_NONBLOCK).open(&path).ok()?;
+        fcntl_setfl(&file, OFlags::APPEND | flags).ok().map(|()| file)
+    };
+    let duplicate = || pidfd_getfd(pidfd_open(pid, PidfdFlags::empty()).ok()?, 2, PidfdGetfdFlags::empty()).ok();
+    (!fs::metadata(&path).ok()?.is_file()).then(reopen).flatten().or_else(|| duplicate().map(File::from))
 }

@@ -50,6 +50,12 @@ pub fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
 
+/// Makes this process end with its test runner, even if it starts no peer.
+pub fn end_with_runner() -> io::Result<()> {
+    let start = |_| threads::block_on(io_thread::run(async { Keeper::current().map(drop) }));
+    runner().and_then(start).unwrap_or(Ok(()))
+}
+
 /// Set when this process is shutting down cleanly after an interrupt.
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 

@@ -9,6 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::thread;
 
 use super::*;
+use crate::os::secure_dir;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 

@@ -18,7 +18,7 @@ use crate::process::host::HostLease;
 const SCOPE_END: Duration = Duration::from_secs(10);
 
 /// A future that completes when the peers may take no more time to stop.
-type TooLate<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
+pub(in crate::scope) type TooLate<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
 
 impl Scope {
     /// Removes the scope's directory if the test has passed. Returns the path if the directory is kept instead. The
@@ -36,9 +36,9 @@ impl Scope {
     }
 
     /// Returns whether the scope's directory and ports are still needed. They are if a peer that outlives the scope is
-    /// still running or can be restarted.
+    /// still running or can be restarted, or if another test may be using them.
     pub fn is_needed(&self) -> bool {
-        !self.needed_peers().is_empty()
+        !self.needed_peers().is_empty() || self.0.loans.outlast_test()
     }
 
     /// Returns the names of the peers that outlive the scope, and are still running or can be restarted.
@@ -127,7 +127,8 @@ impl Scope {
             // peers that outlive it.
             let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
             let spared = scope.0.peers.survivors().into_iter().filter(|_| !with_survivors);
-            let others = ending.into_iter().chain(spared.map(|peer| peer.current));
+            let spared = spared.map(|peer| peer.current).inspect(|peer| scope.incidents().spare(&peer.identity.name));
+            let others = ending.into_iter().chain(spared);
             scope.incidents().stop(since, others.map(|peer| Arc::clone(&peer.identity.name)).collect());
         }
         let stopping = || scopes.iter().flat_map(|scope| scope.0.peers.stopping(with_survivors));
@@ -167,7 +168,10 @@ impl Scope {
 }
 
 /// Runs `work`, unless `too_late` completes first. In that case `too_late` is replaced, so that it can be polled again.
-async fn unless_too_late<T>(too_late: &mut TooLate<'_>, work: impl Future<Output = T>) -> Option<T> {
+pub(in crate::scope) async fn unless_too_late<T>(
+    too_late: &mut TooLate<'_>,
+    work: impl Future<Output = T>,
+) -> Option<T> {
     tokio::select! {
         biased;
         done = work => Some(done),

@@ -26,6 +26,11 @@ impl<'a> Profile<'a> {
         Some(Profile(&OWN.as_ref()?.built))
     }
 
+    /// The directory in which cargo puts the programs of this executable's profile.
+    pub(super) fn own_output() -> Option<Profile<'static>> {
+        Some(Profile(&OWN.as_ref()?.output))
+    }
+
     /// The profile directory that contains `program`.
     pub(crate) fn of(program: &'a Path) -> Option<Self> {
         private_layout::profile_of(program).or_else(|| program.ancestors().find(|folder| is_own(folder))).map(Self)

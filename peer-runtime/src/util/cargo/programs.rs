@@ -1,11 +1,15 @@
 //! The programs that cargo builds for a test: where they are now, how to build them, and whether they are outdated.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{env, fs};
 
-use super::directories::{ARCHIVE, Profile, is_profile, output_dir, path_in};
+use peer_base::util::mutex::Mutex;
+
+use super::directories::{ARCHIVE, Profile, is_profile, output_dir, path_in, workspace_root};
 use super::private_layout;
 
 /// Returns the current path of a program when nextest runs an archived or moved build. `program` is the path at build
@@ -51,9 +55,14 @@ pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
     let built = modified(program)?;
-    let newer = sources(program)?.into_iter().find(|source| modified(source).is_some_and(|changed| changed > built))?;
+    let newer = sources(program)
+        .or_else(|| own_sources(program))?
+        .into_iter()
+        .find(|source| modified(source).is_some_and(|changed| changed > built))?;
     let (program, newer) = (program.display(), newer.display());
-    Some(format!("`{program}` is older than its source `{newer}`: rebuild it with `{command}`"))
+    Some(format!(
+        "`{program}` is older than its source `{newer}`: rebuild it with `{command}`, or use `peer::cargo_bin`"
+    ))
 }
 
 /// Reads the sources of `program` from the dep-info file beside it.
@@ -62,6 +71,19 @@ pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
     let rules = fs::read_to_string(program.with_extension("d")).ok()?.replace("\\ ", "\0");
     let (_, sources) = rules.lines().next()?.split_once(": ")?;
     Some(sources.split_whitespace().map(|source| source.replace('\0', " ").into()).collect())
+}
+
+/// Returns the sources of the program's own crate. `cargo test` writes no dep-info file beside a program, but the
+/// compiler has written one beside the original, of which the program is a hard link.
+fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
+    static FOUND: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
+    let find = || {
+        let (inode, root) = (fs::metadata(program).ok().filter(|it| it.nlink() > 1)?.ino(), workspace_root()?);
+        let mut all = fs::read_dir(program.with_file_name("deps")).ok()?.flatten();
+        let original = all.find(|entry| entry.ino() == inode)?.path();
+        Some(sources(&original)?.into_iter().map(|source| root.join(source)).collect())
+    };
+    FOUND.lock().entry(program.to_owned()).or_insert_with(find).clone()
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {

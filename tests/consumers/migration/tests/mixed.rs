@@ -44,20 +44,15 @@ async fn a_task_of_a_plain_test_starts_a_server() {
 }
 
 #[test]
-fn a_thread_joins_a_plain_test_only_by_entering_its_scope() {
-    let (scope, own) = (peer::scope().unwrap(), priv_dir().unwrap());
+fn a_thread_belongs_to_the_plain_test_that_has_started_it() {
     // The name of another test does not make it that test.
-    let helper = thread::Builder::new().name("plain".to_owned()).spawn(move || {
-        assert!(format!("{:?}", peer::scope().unwrap()).contains("this program"));
-        let _entered = scope.enter();
-        priv_dir().unwrap()
-    });
-    assert_eq!(helper.unwrap().join().unwrap(), own);
+    let helper = thread::Builder::new().name("plain".to_owned()).spawn(|| priv_dir().unwrap());
+    assert_eq!(helper.unwrap().join().unwrap(), priv_dir().unwrap());
 }
 
 #[peer_test]
-fn a_thread_of_an_annotated_test_has_no_scope() {
-    assert!(thread::spawn(free_port).join().unwrap().unwrap_err().is_noscope());
+fn a_thread_belongs_to_the_annotated_test_that_has_started_it() {
+    assert_eq!(thread::spawn(priv_dir).join().unwrap().unwrap(), priv_dir().unwrap());
 }
 
 #[peer_test]

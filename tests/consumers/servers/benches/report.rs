@@ -1,6 +1,7 @@
 //! What the report of a failure costs in cargo's default profile, and what a passing test pays for it:
 //! `cargo bench --profile dev --bench report [-- TEST]`.
 
+use std::io::Write;
 use std::time::{SystemTime, UNIX_EPOCH};
 use std::{env, fs, process};
 
@@ -46,6 +47,25 @@ async fn idle() -> peer::Result {
     Ok(())
 }
 
+/// Logs the number of lines in `LINES`: mostly requests, and some warnings.
+#[remote]
+fn log() {
+    let mut output = std::io::BufWriter::new(std::io::stdout());
+    for at in 0..env::var("LINES").unwrap().parse::<u64>().unwrap() {
+        let (id, name) = (at.wrapping_mul(0x9e37_79b9_7f4a_7c15), ["ann", "bo", "cy", "di", "ed"][at as usize % 5]);
+        let (level, text) = if at % 7 == 0 { ("WARN", "a slow request of") } else { ("INFO", "served a request of") };
+        writeln!(output, "2026-12-30T10:00:00.{at:06}Z  {level} kv::net: {text} {name} id={id:x} took={}ms", at % 900)
+            .unwrap();
+    }
+}
+
+#[peer_test(nodes = 1, timetrap = "10m")]
+async fn logs(nodes: Nodes) -> peer::Result {
+    nodes[0].call(log, ()).timeout(peer::UNLIMITED).await?;
+    println!("failure: {}", now());
+    Err("a wrong value")?
+}
+
 fn now() -> f64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64()
 }
@@ -69,18 +89,21 @@ fn main() {
     }
     println!("the server has {} MB", fs::metadata(SERVER).unwrap().len() / 1_000_000);
     let wanted = env::args().skip(1).find(|argument| !argument.starts_with('-'));
-    for (test, expected) in [("idle", "1 passed"), ("plain", "left: 2"), ("large", "has a deadlock")] {
+    let logs = [("logs", "100", "a slow request"), ("logs", "1000000", "a slow request")];
+    for (test, lines, expected) in
+        [("idle", "", "1 passed"), ("plain", "", "left: 2"), ("large", "", "has a deadlock")].into_iter().chain(logs)
+    {
         if wanted.as_ref().is_some_and(|wanted| wanted != test) {
             continue;
         }
         let mut command = process::Command::new(env::current_exe().unwrap());
-        let output = command.args(["--exact", test]).env("RUST_BACKTRACE", "0").output().unwrap();
+        let output = command.args(["--exact", test]).env("RUST_BACKTRACE", "0").env("LINES", lines).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         assert!(text.contains(expected) && !text.contains("cut short"), "{text}");
         let value = |name| text.split_once(name).unwrap().1.split_whitespace().next().unwrap().parse::<f64>().unwrap();
         let (cpu, peak) = (value("cpu:"), value("VmHWM:") / 1024.0);
         let took = text.contains("failure:").then(|| value("reported:") - value("failure:"));
         let took = took.map(|took| format!("{took:.2} s from the failure to the report, ")).unwrap_or_default();
-        println!("{test}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB");
+        println!("{}: {took}{cpu:.2} s of CPU, at most {peak:.0} MiB", [lines, test].join(" ").trim());
     }
 }

@@ -25,4 +25,17 @@ mod group {
     }
 }
 
+#[peer_group]
+mod shared {
+    use super::*;
+
+    #[init_per_group(shared)]
+    async fn returns_a_handle() -> peer::Result<Peer> {
+        Ok(ct_peer!().await?)
+    }
+
+    #[init_per_testcase(shared)]
+    async fn for_each_test() {}
+}
+
 fn main() {}

@@ -19,3 +19,6 @@ pub fn private_variable() -> String {
 /// The symbol of the function that prints the error of a test. In the standard library, only `Termination::report`
 /// calls it.
 pub const PRINTS_RESULT: &[&str] = &["23attempt_print_to_stderr"];
+
+/// The symbol of the function with which libtest begins and ends the capture of a test's output.
+pub const SETS_CAPTURE: &[&str] = &["5stdio18set_output_capture"];

@@ -1,7 +1,4 @@
-//! Gives each thread of `std::thread` an alternate stack for signal handlers, in a node that never reaches `main`.
-//!
-//! Without an alternate stack, the kernel cannot run any handler after a stack overflow. The standard library provides
-//! these stacks only after it has called `main`, and it has no stable hook for new threads.
+//! Runs a prologue on each new thread of `std::thread`. The standard library has no stable hook for new threads.
 //!
 //! So this module replaces `pthread_create` in the executable's import table, which affects only this process. If the
 //! executable does not import the function, nothing changes.
@@ -15,6 +12,8 @@ use std::sync::OnceLock;
 use std::{mem, ptr, slice, thread};
 
 use super::crash::{handle_stack_overflow, watch_this_thread};
+use super::offset_table::{segment, write_slot};
+use crate::util::threads::Prologue;
 
 /// The start routine of a thread. It is `C-unwind` because `pthread_exit` and `pthread_cancel` unwind through it.
 type Routine = unsafe extern "C-unwind" fn(*mut c_void) -> *mut c_void;
@@ -46,14 +45,28 @@ static CREATE: OnceLock<Create> = OnceLock::new();
 /// C libraries, are left unchanged.
 static OF_STD: OnceLock<Routine> = OnceLock::new();
 
+/// Returns the prologue of a new thread. It runs on the thread that spawns.
+static ON_SPAWN: OnceLock<fn() -> Option<Prologue>> = OnceLock::new();
+
 thread_local! {
     /// Whether this thread is calling `spawn` only to find out the value of [`OF_STD`].
     static IS_PROBING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Reports stack overflows of the threads that the standard library spawns from now on. Call it once.
+///
+/// Without an alternate stack, the kernel cannot run any handler after a stack overflow. The standard library provides
+/// these stacks only after it has called `main`.
 pub fn report_stack_overflow() {
     handle_stack_overflow();
+    on_spawn(|| Some(Box::new(watch_this_thread)));
+}
+
+/// Calls `prologue` whenever the standard library spawns a thread. Only the first call in a process has an effect.
+pub fn on_spawn(prologue: fn() -> Option<Prologue>) {
+    if ON_SPAWN.set(prologue).is_err() {
+        return;
+    }
     // SAFETY: `NAME` is a C string, and the C library's function of that name has the type `Create`. `replace_import`
     // ignores its data pointer, so that pointer may be null.
     unsafe {
@@ -82,17 +95,36 @@ unsafe extern "C" fn create(
         OF_STD.get_or_init(|| routine);
         return libc::EAGAIN;
     }
+    let Some(create) = CREATE.get() else { return libc::EAGAIN };
     let is_of_std = OF_STD.get().is_some_and(|of_std| ptr::fn_addr_eq(*of_std, routine));
-    let routine = if is_of_std { start } else { routine };
-    // SAFETY: these are the caller's arguments, and `start` passes `argument` on to the caller's routine.
-    CREATE.get().map_or(libc::EAGAIN, |create| unsafe { create(thread, attributes, routine, argument) })
+    let Some(prologue) = ON_SPAWN.get().filter(|_| is_of_std).and_then(|on_spawn| on_spawn()) else {
+        // SAFETY: these are the caller's arguments.
+        return unsafe { create(thread, attributes, routine, argument) };
+    };
+    let launch = Box::into_raw(Box::new(Launch { prologue, routine, argument }));
+    // SAFETY: `start` takes the box if the thread was created. Otherwise nothing else refers to the box.
+    unsafe {
+        let result = create(thread, attributes, start, launch.cast());
+        if result != 0 {
+            drop(Box::from_raw(launch));
+        }
+        result
+    }
 }
 
-unsafe extern "C-unwind" fn start(argument: *mut c_void) -> *mut c_void {
-    watch_this_thread();
-    // SAFETY: `create` substitutes this function only for the standard library's routine, so `argument` is meant for
-    // that routine.
-    OF_STD.get().map_or(ptr::null_mut(), |routine| unsafe { routine(argument) })
+struct Launch {
+    prologue: Prologue,
+    routine: Routine,
+    argument: *mut c_void,
+}
+
+unsafe extern "C-unwind" fn start(launch: *mut c_void) -> *mut c_void {
+    // SAFETY: `create` passes a box of this type, whose `argument` is meant for its `routine`.
+    unsafe {
+        let Launch { prologue, routine, argument } = *Box::from_raw(launch.cast::<Launch>());
+        prologue();
+        routine(argument)
+    }
 }
 
 /// The return values of [`replace_import`]. Both are nonzero, so `dl_iterate_phdr` stops after the first object, which
@@ -102,30 +134,12 @@ const UNCHANGED: c_int = 2;
 
 unsafe extern "C" fn replace_import(info: *mut libc::dl_phdr_info, _: usize, _: *mut c_void) -> c_int {
     // SAFETY: the loader passes a valid `info`, whose headers describe mapped memory of the executable. Each import
-    // table slot holds a pointer to a function with the same type as `create`. The slot is made writable before it is
-    // written.
+    // table slot holds a pointer to a function with the same type as `create`.
     unsafe {
-        let (base, headers) =
-            ((*info).dlpi_addr as usize, slice::from_raw_parts((*info).dlpi_phdr, (*info).dlpi_phnum.into()));
-        let segment = |kind| {
-            let header = headers.iter().find(|header| header.p_type == kind)?;
-            Some(base + header.p_vaddr as usize..base + (header.p_vaddr + header.p_memsz) as usize)
-        };
-        let size = libc::sysconf(libc::_SC_PAGESIZE).unsigned_abs() as usize;
-        // The loader has made the pages of the RELRO segment read-only, except for a partial page at its end.
-        let protected = segment(libc::PT_GNU_RELRO).map_or(0..0, |it| it.start / size * size..it.end / size * size);
-        let mut result = UNCHANGED;
-        for slot in segment(libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start)).unwrap_or_default() {
-            let protect = |rights| {
-                !protected.contains(&slot) || libc::mprotect((slot / size * size) as *mut c_void, size, rights) == 0
-            };
-            if protect(libc::PROT_READ | libc::PROT_WRITE) {
-                (slot as *mut Create).write_volatile(create);
-                protect(libc::PROT_READ);
-                result = REPLACED;
-            }
-        }
-        result
+        let base = (*info).dlpi_addr as usize;
+        let slots = segment(&*info, libc::PT_DYNAMIC).and_then(|dynamic| slots(base, dynamic.start));
+        let replace = |slot: &usize| write_slot(*slot, create as Create as usize);
+        if slots.unwrap_or_default().into_iter().filter(replace).count() > 0 { REPLACED } else { UNCHANGED }
     }
 }
 

@@ -16,6 +16,9 @@ pub fn expect_exit() {}
 pub fn catch_crashes() {}
 pub fn save_last_words(_: CString, _: &'static OwnedFd) {}
 
+/// A new thread does not learn which thread has started it.
+pub fn on_spawn(_: fn() -> Option<crate::util::threads::Prologue>) {}
+
 // These functions only tune optional settings, so the stubs do nothing.
 
 pub fn set_process_name(_: &CStr) {}

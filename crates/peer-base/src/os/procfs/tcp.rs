@@ -1,6 +1,12 @@
-//! The TCP sockets of a network namespace, from `net/tcp` and `net/tcp6`.
+//! The sockets of a network namespace, from `net/tcp` and `net/tcp6`. The tables of UDP have the same columns.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+/// How long Linux remembers a closed connection.
+const TIME_WAIT: Duration = Duration::from_secs(60);
+/// The unit of the timers in the table.
+const TICK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TcpState {
@@ -44,6 +50,15 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
     Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
 }
 
+/// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was closed.
+pub(super) fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
+    let mut fields = line.split_ascii_whitespace().skip(1);
+    let (local, remote) = (fields.next()?, fields.next()?);
+    fields.next().filter(|state| *state == "06")?;
+    let left = u32::from_str_radix(fields.nth(1)?.split_once(':')?.1, 16).ok()?;
+    Some(([address(local)?, address(remote)?], (TIME_WAIT + TICK).saturating_sub(TICK * left)))
+}
+
 /// Parses an address and port. The kernel prints the address as 32-bit words in native byte order.
 fn address(text: &str) -> Option<SocketAddr> {
     let (ip, port) = text.split_once(':')?;
@@ -65,5 +80,12 @@ mod tests {
         let [local, remote] = ["[::ffff:127.0.0.1]:7000", "127.0.0.2:54000"].map(|it| it.parse().unwrap());
         assert_eq!(row(line), Some(TcpRow { local, remote, state: TcpState::HungUp, queued: 26, inode: 47 }));
         assert_eq!(row("1: 0100007F:1B58 0200007F:D2F0 06 0:0 0:0 0 0 0 0"), None);
+    }
+
+    #[test]
+    fn the_timer_of_a_closed_connection_gives_its_age() {
+        let age =
+            |state| Some(closed_row(&format!("1: 0100007F:1B58 0200007F:D2F0 {state} 0:0 03:0000170D 0 0 0 0"))?.1);
+        assert_eq!([age("06"), age("01")], [Some(Duration::from_secs(1)), None]);
     }
 }

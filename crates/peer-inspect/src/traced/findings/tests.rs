@@ -6,7 +6,7 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::diag::stack_frame::StackFrame;
 
 use super::super::actor::{Holding, Resource, Wait};
-use super::super::connections::{Seen, Tracked};
+use super::super::connections::{Seen, Tracked, period};
 use super::super::exchange::{self, Status};
 use super::super::requests::Framing;
 use super::super::sockets::{Endpoint, Socket, Sockets};
@@ -67,7 +67,7 @@ fn found(nodes: &[&[Actor]], connections: &[(u16, usize, usize)]) -> Hang {
     let seen = Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at, until: at });
     let connections = [Tracked { endpoint: endpoint(TEST, 0), seen: [sent_at, at], framed: seen, plain: seen }];
     let framings = &vec![Framing::Plain; nodes.len()];
-    let clients = Clients { connections: &connections, framings, failed_at: at, read_at: at };
+    let clients = Clients { connections: &connections, framings, period: &period(None, at), read_at: at };
     Findings::of(&states, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang
 }
 
@@ -175,7 +175,8 @@ fn a_request_that_the_test_has_given_up_comes_first() {
             Some(Seen { request: exchange::Request { id: 1, sent_at, status: Status::Unanswered }, at, until: at });
         connections.push(Tracked { endpoint: endpoint(port, 0), seen: [sent_at, at], framed: seen, plain: seen });
     }
-    let clients = Clients { connections: &connections, framings: &[Framing::Plain], failed_at, read_at };
+    let clients =
+        Clients { connections: &connections, framings: &[Framing::Plain], period: &period(None, failed_at), read_at };
     let nodes = [NodeState { id: &ids[0], actors: &actors, sockets: &sockets }];
     let hang = Findings::of(&nodes, clients, &Functions { remote: Vec::new(), in_flight: Vec::new() }).hang;
     assert_eq!(hang.requests.iter().flat_map(|it| lines(&it.chain.parties)).collect::<Vec<_>>(), [2, 3, 1, 4]);

@@ -21,7 +21,15 @@ fn chain(node: &str, at: u32, state: Activity) -> Chain {
 }
 
 fn request(node: &str, chain: Chain) -> Request {
-    Request { node: NodeId::named(node), port: 80, waited: Some(Duration::from_secs(3)), chain, age: None }
+    Request {
+        node: NodeId::named(node),
+        port: 80,
+        port_name: None,
+        ended: None,
+        waited: Some(Duration::from_secs(3)),
+        chain,
+        age: None,
+    }
 }
 
 fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
@@ -31,7 +39,17 @@ fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
 
 fn panic(node: &str, at: u32, seconds: u64, role: Role) -> Panic {
     let (node, before, message) = (NodeId::named(node), Duration::from_secs(seconds), String::new());
-    Panic { node, location: line(at), raised_at: None, lacks_backtrace: false, message, before, status: None, role }
+    Panic {
+        node,
+        location: line(at),
+        raised_at: None,
+        lacks_backtrace: false,
+        message,
+        before,
+        status: None,
+        role,
+        replies: 0,
+    }
 }
 
 fn crash(node: &str, at: u32) -> Exit {
@@ -77,8 +95,8 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
         ((Class::Proof, 30), |it| it.hang.cycles.clear()),
         ((Class::Proof, 40), |it| _ = it.hang.stalls.pop()),
         ((Class::Proof, 50), |it| it.panics.clear()),
-        ((Class::Proof, 60), |it| it.hang.stalls.clear()),
         ((Class::Path, 70), |it| it.hang.requests.clear()),
+        ((Class::Proof, 60), |it| it.hang.stalls.clear()),
         ((Class::Proof, 80), |it| it.exits.clear()),
         ((Class::Unknown, 0), |it| it.hang.suspects.clear()),
     ];
@@ -92,7 +110,7 @@ fn the_first_row_of_the_table_that_applies_is_the_cause() {
 #[test]
 fn a_proof_needs_no_time_out_and_a_path_does() {
     let of = |hang| head(&Evidence { hang, ..Evidence::default() });
-    assert_eq!(of(Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
+    assert_eq!(of(Hang { stalls: vec![chain("a", 1, Activity::Spins)], ..long_poll() }), Some((Class::Proof, 1)));
     assert_eq!(of(Hang { cycles: vec![cycle("b", 2, None)], ..long_poll() }), Some((Class::Proof, 2)));
     assert_eq!(of(long_poll()), None);
     assert_eq!(rank(&Evidence { hang: long_poll(), ..Evidence::default() }).asides.len(), 1);
@@ -142,7 +160,7 @@ fn a_cycle_with_a_way_out_is_a_proof_only_if_something_suffers_from_it() {
 #[test]
 fn equal_findings_are_counted() {
     let panics = ["a", "b", "a", "c"].map(|node| panic(node, 1, 2, Role::Original)).to_vec();
-    let Diagnosis { cause, asides } = rank(&Evidence { panics, ..Evidence::default() });
+    let Diagnosis { cause, asides, .. } = rank(&Evidence { panics, ..Evidence::default() });
     let proofs = cause.unwrap().proofs;
     assert_eq!((proofs.len(), &proofs[0].others[..], asides.len()), (1, &["b", "c"].map(NodeId::named)[..], 0));
 }
@@ -194,4 +212,67 @@ fn an_unlinked_crash_is_the_cause_only_if_the_test_misses_a_server() {
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));
     evidence.panics = vec![panic("a", 2, 0, Role::Original)];
     assert_eq!(head(&evidence), Some((Class::Proof, 2)));
+}
+
+#[test]
+fn a_stuck_request_precedes_an_unlinked_crash() {
+    let exits = vec![Exit { relation: Relation::Unlinked, ..crash("db", 1) }];
+    assert_eq!(head(&Evidence { exits: exits.clone(), ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
+    let mut evidence = Evidence { exits, ..time_out(long_poll()) };
+    assert_eq!((head(&evidence).map(|it| it.0), rank(&evidence).asides.len()), (Some(Class::Path), 1));
+    evidence.symptom.is_polling = true;
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
+}
+
+#[test]
+fn a_spin_on_an_uninvolved_node_follows_the_failure() {
+    let hang = Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..Hang::default() };
+    let mut evidence = Evidence { hang, ..Evidence::default() };
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)), "a task delays others");
+    evidence.hang.stalls[0].parties[0].is_thread = true;
+    let Diagnosis { cause, bystanders, asides } = rank(&evidence);
+    assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
+    evidence.symptom.nodes.push(NodeId::named("b"));
+    assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (Some((Class::Proof, 1)), 0));
+}
+
+#[test]
+fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
+    let old = Panic { replies: 24, ..panic("a", 1, 12, Role::Original) };
+    let mut evidence = Evidence { panics: vec![old.clone()], ..Evidence::default() };
+    let Diagnosis { cause, bystanders, asides } = rank(&evidence);
+    assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
+    evidence.panics.push(panic("a", 2, 0, Role::Consequence));
+    assert_eq!(head(&evidence), Some((Class::Proof, 1)));
+    assert_eq!(head(&Evidence { panics: vec![old], ..time_out(Hang::default()) }), Some((Class::Proof, 1)));
+}
+
+#[test]
+fn a_barrier_leads_to_the_missing_node() {
+    let call = |node, at: u32| Call {
+        node: NodeId::named(node),
+        function: "meet".to_owned(),
+        place: Place::of_reply(format!("at kv.rs:{at}")),
+        chain: Chain::default(),
+        is_awaited: true,
+        is_named: true,
+    };
+    let barrier = Some(MissedBarrier { name: "go".to_owned(), missing: vec![NodeId::named("b")] });
+    let mut evidence = Evidence { barrier, calls: vec![call("a", 1), call("b", 2)], ..time_out(Hang::default()) };
+    assert_eq!(head(&evidence), Some((Class::Path, 2)));
+    evidence.calls.pop();
+    let cause = rank(&evidence).cause.unwrap();
+    assert_eq!((cause.node(), cause.candidates.len()), (Some(&NodeId::named("b")), 0));
+}
+
+#[test]
+fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
+    let missing =
+        |(node, at)| Missing { node: NodeId::named(node), counts: [0, 1], example: party("a", at, Activity::Moves) };
+    let lacks = |all: &[(&'static str, u32)]| {
+        let hang = Hang { missing: all.iter().copied().map(missing).collect(), ..Hang::default() };
+        rank(&time_out(hang)).cause.and_then(|cause| cause.missing).map(|it| it.node.name.to_string())
+    };
+    assert_eq!(lacks(&[("b", 1), ("b", 2)]), None);
+    assert_eq!(lacks(&[("b", 1), ("b", 2), ("c", 3)]).as_deref(), Some("c"));
 }

@@ -1,35 +1,41 @@
-//! Finds the level and the message of a line in the common log formats.
+//! Finds the level and the message of a log line. The level is the first token of the line's header that names one.
 
-use crate::foreign::fields::field;
+use crate::foreign::fields::{Token, Tokens, field};
 
-/// The maximum number of leading words that are searched for the log level.
-const HEADER: usize = 10;
+/// The maximum number of words in a header, not counting fields.
+const HEADER: usize = 16;
 
 const LEVEL_FIELDS: [&str; 8] = ["level", "lvl", "severity", "levelname", "log.level", "@level", "error_severity", "s"];
 const MESSAGE_FIELDS: [&str; 4] = ["message", "msg", "@message", "event"];
 const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 
+/// The level that a logger has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Level {
+pub(super) enum Written {
     Error,
+    /// The `#` of Redis.
+    ErrorOrWarning,
     Warning,
+    /// The `LOG` of PostgreSQL.
+    WarningOrInfo,
     /// Any level below warning.
     Info,
 }
 
-impl Level {
+impl Written {
     fn named(name: &str) -> Option<Self> {
         let mut upper = [0; "INFORMATION".len()];
         let upper = upper.get_mut(..name.len())?;
         upper.copy_from_slice(name.as_bytes());
         upper.make_ascii_uppercase();
         match &*upper {
-            b"ERROR" | b"ERRO" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC" | b"DPANIC" | b"SEVERE"
+            b"ERROR" | b"ERRO" | b"EROR" | b"ERR" | b"FATAL" | b"FATA" | b"FTL" | b"PANIC" | b"DPANIC" | b"SEVERE"
             | b"CRITICAL" | b"CRIT" | b"ALERT" | b"EMERG" => Some(Self::Error),
-            // `LOG` counts as a warning, because PostgreSQL reports a failed `accept` system call at that level.
-            b"WARNING" | b"WARN" | b"WRN" | b"LOG" => Some(Self::Warning),
-            b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU" | b"DBG" | b"TRACE"
-            | b"TRC" | b"FINE" | b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT" | b"QUERY" => Some(Self::Info),
+            b"WARNING" | b"WARN" | b"WRN" => Some(Self::Warning),
+            b"LOG" => Some(Self::WarningOrInfo),
+            b"INFO" | b"INF" | b"INFORMATION" | b"NOTICE" | b"NOTE" | b"DEBUG" | b"DEBU" | b"DEBG" | b"DBUG"
+            | b"DBG" | b"TRACE" | b"TRCE" | b"TRC" | b"FINE" | b"DETAIL" | b"HINT" | b"STATEMENT" | b"CONTEXT"
+            | b"QUERY" => Some(Self::Info),
             _ => None,
         }
     }
@@ -43,8 +49,7 @@ impl Level {
         }
     }
 
-    /// Parses the value of a level field: a level name, a single letter, or a numeric level as pino and bunyan write
-    /// it.
+    /// Parses the value of a level field: a name, a letter, or a number as pino and bunyan write it.
     fn of_value(value: &str) -> Option<Self> {
         match value {
             "50" | "60" => Some(Self::Error),
@@ -54,25 +59,35 @@ impl Level {
         }
     }
 
-    /// Parses a word such as `ERROR`, `[error]`, `error:` or `ERROR:root:no`. Returns the level, and the offset in the
-    /// word at which the level name ends.
-    fn of_word(word: &str, is_column: bool) -> Option<(Self, usize)> {
-        let bare = word.trim_start_matches(['[', '<', '(', '=', '|']);
-        let (name, after) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
-        let level = Self::named(name)?;
-        let is_delimited = if name.bytes().all(|byte| byte.is_ascii_uppercase()) {
-            after.is_empty() || after.starts_with([':', ']', '>', ')', '|', '['])
-        } else {
-            after == ":" || after.starts_with([']', '>']) || after.is_empty() && is_column
-        };
-        is_delimited.then_some((level, word.len() - after.len()))
+    /// Parses a word that is set apart as a level. Also returns how many bytes of the word belong to the message.
+    fn of_word(Token { text, before, after, is_in_brackets, .. }: Token<'_>) -> Option<(Self, usize)> {
+        // Erlang writes `=ERROR REPORT====`.
+        let bare = text.trim_start_matches('=');
+        let (name, rest) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
+        let follows_time = || !is_in_brackets && before.trim_end().ends_with(|c: char| c.is_ascii_digit());
+        let is_date = || matches!(rest.len(), 4 | 8) && rest.bytes().all(|byte| byte.is_ascii_digit());
+        match name.len() {
+            0 if text == "#" && follows_time() => Some((Self::ErrorOrWarning, 0)),
+            0 if text == "*" && follows_time() => Some((Self::Info, 0)),
+            // glog writes `E1226`, and etcd before 3.5 writes `E |`.
+            1 if before.is_empty() && is_date() || rest.is_empty() && after.starts_with(" |") => {
+                Some((Self::of_letter(name)?, 0))
+            }
+            _ => {
+                let is_upper = name.bytes().all(|byte| byte.is_ascii_uppercase());
+                let is_column = after.starts_with('\t') || is_in_brackets && after.trim_start().starts_with([']', '>']);
+                let is_apart =
+                    rest == ":" || is_upper && rest.starts_with(':') || rest.is_empty() && (is_upper || is_column);
+                Some((Self::named(name).filter(|_| is_apart)?, rest.len()))
+            }
+        }
     }
 }
 
 /// The parsed parts of a log line, from which colour codes were already removed.
 #[derive(Debug)]
 pub(super) struct LogEntry<'a> {
-    pub(super) level: Option<Level>,
+    pub(super) level: Option<Written>,
     pub(super) message: &'a str,
     /// The value of the error field in a structured log line.
     pub(super) error: Option<&'a str>,
@@ -80,111 +95,75 @@ pub(super) struct LogEntry<'a> {
 
 impl<'a> LogEntry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
-        if line.starts_with("{\"") || line.starts_with("{ \"") {
-            let level = LEVEL_FIELDS.iter().find_map(|name| Level::of_value(field(line, name)?));
-            return Self::structured(line, level.unwrap_or(Level::Info));
-        }
-        Self::of_glog(line).or_else(|| Self::of_redis(line)).unwrap_or_else(|| Self::of_text(line))
-    }
-
-    fn new(level: Option<Level>, message: &'a str) -> Self {
-        Self { level, message, error: None }
-    }
-
-    /// Parses a line in JSON or logfmt format.
-    fn structured(line: &'a str, level: Level) -> Self {
-        let first = |names: &[&str]| names.iter().find_map(|name| field(line, name).filter(|it| !it.starts_with('{')));
-        match level {
-            Level::Info => Self::new(Some(level), line),
-            _ => Self {
-                level: Some(level),
-                message: first(&MESSAGE_FIELDS).unwrap_or(line),
-                error: first(&ERROR_FIELDS),
-            },
-        }
-    }
-
-    /// Parses a glog line, such as `E1226 13:20:20.123456  4711 raft.cc:7] no quorum`.
-    fn of_glog(line: &'a str) -> Option<Self> {
-        let (letter, rest) = line.split_at_checked(1)?;
-        let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
-        let level = matches!(digits, 4 | 8).then(|| Level::of_letter(letter))??;
-        Some(Self::new(Some(level), rest.split_once("] ")?.1))
-    }
-
-    /// Parses a Redis line, such as `4711:M 26 Dec 2026 13:20:20.123 # no quorum`. Redis marks errors, warnings and
-    /// some informational messages with the same `#`, so such a line gets no level.
-    fn of_redis(line: &'a str) -> Option<Self> {
-        let digits = line.bytes().take_while(u8::is_ascii_digit).count();
-        let [b':', b'M' | b'S' | b'C' | b'X', b' ', ..] = line.as_bytes()[digits..] else { return None };
-        match line.splitn(6, ' ').nth(5)?.split_once(' ')? {
-            ("#", message) => Some(Self::new(None, message)),
-            ("." | "-" | "*", message) => Some(Self::new(Some(Level::Info), message)),
-            _ => None,
-        }
-    }
-
-    /// Parses a plain text line. The level may be among the first words, after a time, a process id or a logger name.
-    fn of_text(line: &'a str) -> Self {
         // An indented line continues the previous one, as the source lines in a traceback do. The exception is
         // `tracing`, which pads its level names with leading spaces.
         if line.starts_with([' ', '\t'])
             && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
         {
-            return Self::new(Some(Level::Info), line);
+            return Self { level: Some(Written::Info), message: line, error: None };
         }
-        let (mut rest, mut message) = (line.trim_start(), line);
-        let (mut has_prefix, mut has_name) = (false, false);
-        for _ in 0..HEADER {
-            let (word, after) = rest.split_at(rest.bytes().take_while(|byte| !matches!(byte, b' ' | b'\t')).count());
-            if let Some((name, value)) = word.split_once('=')
-                && LEVEL_FIELDS[..3].contains(&name)
-                && let Some(level) = Level::of_value(value.trim_matches('"'))
-            {
-                return Self::structured(line, level);
-            }
-            // etcd before 3.5 writes `E | etcdmain: no quorum`.
-            if let (Some(level), Some(message)) = (Level::of_letter(word), after.strip_prefix(" | ")) {
-                return Self::new(Some(level), message);
-            }
-            if let Some((level, end)) = Level::of_word(word, after.starts_with('\t')) {
-                let (header, message) = line.split_at(line.len() - rest.len() + end);
-                return Self::new(Some(level), after_header(header, message));
-            }
-            if word.bytes().any(|byte| byte.is_ascii_digit()) {
-                has_prefix = true;
-                if message.trim_start().len() == rest.len() && is_stamp(word) {
-                    message = after.trim_start();
+        let (mut words, mut has_number, mut has_name) = (0, false, false);
+        for token in Tokens::of(line) {
+            if let Some(name) = token.name {
+                match Written::of_value(token.text).filter(|_| LEVEL_FIELDS.contains(&name)) {
+                    Some(level) => return Self::structured(line, level),
+                    None => continue,
                 }
-            } else if !is_label(word, has_prefix || after.trim_start().starts_with(|c: char| c.is_ascii_digit()))
-                && (!has_prefix || std::mem::replace(&mut has_name, true))
-            {
-                // This word is part of the message, so the header has ended.
+            }
+            if let Some((level, kept)) = Written::of_word(token) {
+                let message = after_header(token, &line[line.len() - token.after.len() - kept..]);
+                return Self { level: Some(level), message, error: None };
+            }
+            words += 1;
+            has_number |= token.text.bytes().any(|byte| byte.is_ascii_digit());
+            // After a time or a process id, one ordinary word may be the name of the logger.
+            let is_header = is_label(token, has_number) || has_number && !std::mem::replace(&mut has_name, true);
+            if !is_json(line) && (!is_header || words == HEADER) {
                 break;
             }
-            rest = after.trim_start();
         }
-        Self::new(None, message)
+        Self { level: is_json(line).then_some(Written::Info), message: without_time(line), error: None }
+    }
+
+    fn structured(line: &'a str, level: Written) -> Self {
+        let first = |names: &[&str]| names.iter().find_map(|name| field(line, name).filter(|it| !it.is_empty()));
+        Self { level: Some(level), message: first(&MESSAGE_FIELDS).unwrap_or(line), error: first(&ERROR_FIELDS) }
     }
 }
 
-/// Whether a word looks like part of a log line's header. Examples are `[main]`, `kv:`, `app=kv`, `-`, a month and a
-/// time zone.
-fn is_label(word: &str, is_beside_number: bool) -> bool {
+fn is_json(line: &str) -> bool {
+    line.starts_with("{\"") || line.starts_with("{ \"")
+}
+
+/// Whether a word looks like part of a header. Examples are a time, `[main]`, `kv:`, `-`, a month and a time zone.
+fn is_label(Token { text, after, is_in_brackets, .. }: Token<'_>, follows_number: bool) -> bool {
+    let is_beside_number = follows_number || after.trim_start().starts_with(|c: char| c.is_ascii_digit());
     let is_abbreviation =
-        is_beside_number && word.len() <= "CEST".len() && word.starts_with(|c: char| c.is_ascii_uppercase());
-    is_abbreviation || word.starts_with(['[', '-', '|']) || word.ends_with([']', ':']) || word.contains('=')
+        is_beside_number && text.len() <= "CEST".len() && text.starts_with(|c: char| c.is_ascii_uppercase());
+    let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
+    is_in_brackets || has_digit || is_abbreviation || text.starts_with('-') || text.ends_with(':')
 }
 
-/// Whether a word is a date or a time.
-fn is_stamp(word: &str) -> bool {
-    word.contains([':', '-', '/']) && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
+/// Removes the date and the time from the beginning of a line.
+pub fn without_time(line: &str) -> &str {
+    let is_stamp = |word: &str| {
+        word.matches([':', '-', '/']).count() > 1
+            && word.bytes().all(|byte| byte.is_ascii_digit() || b"-/:.,+TZ[]".contains(&byte))
+            && word.starts_with('[') == word.ends_with(']')
+    };
+    match line.split_once([' ', '\t']) {
+        Some((word, rest)) if is_stamp(word) && word.contains(|c: char| c.is_ascii_digit()) => {
+            let rest = rest.trim_start();
+            rest.split_once([' ', '\t']).filter(|(time, _)| is_stamp(time)).map_or(rest, |(_, rest)| rest.trim_start())
+        }
+        _ => line,
+    }
 }
 
-/// Removes the remains of the header, such as a closing bracket or separators, from the start of `text`. `header` is
-/// the line up to and including the log level, and `text` is the rest of the line.
-fn after_header<'a>(header: &str, text: &'a str) -> &'a str {
-    let is_open = header.rfind('[') > header.rfind(']');
-    let text = text.split_once(']').filter(|_| is_open).map_or(text, |(_, text)| text);
-    text.trim_start_matches([' ', '\t', ':', '>', ')', '|', '-'])
+/// Removes the remains of the header from `text`, which follows the `level`.
+fn after_header<'a>(level: Token<'_>, text: &'a str) -> &'a str {
+    // The header of glog ends with a bracket that it has not opened.
+    let is_open = level.is_in_brackets || level.text.ends_with(|c: char| c.is_ascii_digit());
+    let text = text.split_once([']', '>', ')']).filter(|_| is_open).map_or(text, |(_, text)| text);
+    text.trim_start_matches([' ', '\t', ':', '|', '-'])
 }

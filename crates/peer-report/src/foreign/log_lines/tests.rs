@@ -18,6 +18,7 @@ const ERRORS: &[(&str, &str)] = &[
     (r#"{"msg": "bad \"level\": 7", "severity": "error"}"#, r#"bad \"level\": 7"#),
     (r#"{"level":50,"time":1798291913000,"msg":"no quorum"}"#, "no quorum"),
     (r#"time="2026-12-26 13:20:20" level=error msg="no quorum" err=EOF"#, "no quorum: EOF"),
+    (r#"{"msg":"compaction of level=3 failed","level":"ERRO"}"#, "compaction of level=3 failed"),
     // glog, zap and nginx
     ("E1226 13:20:20.123456    4711 raft.cc:7] no quorum", "no quorum"),
     ("2026-12-26T13:20:20.123Z\terror\tno quorum", "no quorum"),
@@ -31,6 +32,10 @@ const ERRORS: &[(&str, &str)] = &[
     (
         "2026-12-26 13:31:59.579 UTC [590] LOG:  could not fork: Cannot allocate memory",
         "could not fork: Cannot allocate memory",
+    ),
+    (
+        "2026-12-26 13:31:59.579 UTC [590] LOG:  server process (PID 700) was terminated by signal 11",
+        "server process (PID 700) was terminated by signal 11",
     ),
     // Redis
     (
@@ -53,6 +58,9 @@ const ERRORS: &[(&str, &str)] = &[
     ("KeyError: 'rows'", "KeyError: 'rows'"),
     // Java
     ("13:20:20.123 [main] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
+    ("13:20:20.123 [Netty Server IO thread #1] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
+    ("[2026-12-26][13:20:20][kv][ERROR] no quorum", "no quorum"),
+    ("2026.12.26 13:20:20.1 [ 7 ] <Error> no quorum", "no quorum"),
     ("SEVERE: no quorum", "no quorum"),
     ("Error: Could not find or load main class Nope", "Could not find or load main class Nope"),
     ("Caused by: java.lang.ClassNotFoundException: Nope", "Caused by: java.lang.ClassNotFoundException: Nope"),
@@ -72,6 +80,7 @@ const ERRORS: &[(&str, &str)] = &[
 const OTHERS: &[&str] = &[
     "",
     "0 errors",
+    "<!-- a < b and [error] is a tag",
     "no ERROR so far",
     "No ERROR so far",
     "error rate is 0.0",
@@ -101,24 +110,42 @@ const OTHERS: &[&str] = &[
     "\tat org.kv.ErrorHandler.run(ErrorHandler.java:7)",
 ];
 
+const WARNINGS: &[(&str, &str)] = &[
+    (" WARN kv: failed to reach 127.0.0.1:7001", "kv: failed to reach 127.0.0.1:7001"),
+    ("WARNING:root:error rate is high", "root:error rate is high"),
+    ("[2026-12-26T13:20:20Z WARN  kv] slow disk", "slow disk"),
+    ("[4711] 2026/12/26 13:20:20.123456 [WRN] slow disk", "slow disk"),
+    ("2026-12-26 13:20:20 0 [Warning] slow disk", "slow disk"),
+    ("W1226 13:20:20.123456    4711 raft.cc:7] slow disk", "slow disk"),
+    ("Dec 26 13:20:20.123 WARN slow disk, took: 7", "slow disk, took: 7"),
+    (r#"{"level":"warn","msg":"slow disk"}"#, "slow disk"),
+    ("32606:M 26 Dec 2026 13:31:49.570 # Connection with replica lost.", "Connection with replica lost."),
+    ("2026-12-26 13:31:59.579 UTC [590] LOG:  could not send data to client", "could not send data to client"),
+];
+
 #[test]
-fn errors_are_recognised_with_their_messages() {
-    for (line, message) in ERRORS {
-        assert_eq!((is_error(line), error_message(line).as_deref()), (true, Some(*message)), "{line}");
+fn errors_and_warnings_are_recognised_with_their_messages() {
+    for (lines, level) in [(ERRORS, Level::Error), (WARNINGS, Level::Warning)] {
+        for (line, message) in lines {
+            assert_eq!(Logged::of(line), Logged { level, message: (*message).to_owned(), is_heading: false }, "{line}");
+        }
     }
 }
 
 #[test]
 fn a_line_that_only_mentions_an_error_is_none() {
     for line in OTHERS {
-        assert_eq!((is_error(line), error_message(line)), (false, None), "{line}");
+        assert_ne!(Logged::of(line).level, Level::Error, "{line}");
+    }
+    for line in ["no WARN so far", "step 2 # of 3 is done", "Dec 26 13:20:20.123 DEBG failed to find a snapshot"] {
+        assert_eq!(Logged::of(line).level, Level::Info, "{line}");
     }
 }
 
 #[test]
-fn the_first_line_of_a_traceback_or_a_panic_has_no_message() {
+fn the_first_line_of_a_traceback_or_a_panic_is_a_heading() {
     for line in ["Traceback (most recent call last):", "thread 'kv' (7) panicked at src/kv.rs:3:5:"] {
-        assert_eq!((is_error(line), error_message(line)), (true, None), "{line}");
+        assert!(matches!(Logged::of(line), Logged { level: Level::Error, is_heading: true, .. }), "{line}");
     }
 }
 

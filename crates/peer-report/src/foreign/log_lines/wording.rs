@@ -40,9 +40,13 @@ const PHRASES: [&str; 6] = ["(os error ", "os { code: ", "[errno ", "failed to "
 const LABELS: [&str; 2] = [" failed: ", " error: "];
 const NOTHING: [&str; 7] = ["", "0", "none", "nil", "<nil>", "null", "false"];
 
-pub(super) fn is_shortage(message: &str) -> bool {
+/// How PostgreSQL, Redis and nginx say that one of their processes has died.
+const DEATHS: [&str; 2] = [" terminated by signal ", " exited on signal "];
+
+/// Whether a warning is about an exhausted resource or a dead process, and so counts as an error.
+pub(super) fn is_grave(message: &str) -> bool {
     let message = message.to_ascii_lowercase();
-    SHORTAGES.iter().any(|words| message.contains(words))
+    SHORTAGES.iter().chain(&DEATHS).any(|words| message.contains(words))
 }
 
 pub(super) fn is_error(message: &str) -> bool {

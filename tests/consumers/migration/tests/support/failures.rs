@@ -197,17 +197,41 @@ fn all_tests_of_a_failed_run_keep_their_directories() {
     assert!(ran.has(101, 2, 1).head("wrong_by_panic").starts_with("test `failures::wrong_by_panic` panicked at"));
     let is_named = |directory: &&PathBuf| ran.text.contains(&format!("its directory: {}", directory.display()));
     assert_eq!(ran.directories().iter().filter(is_named).count(), 1, "{}", ran.text);
-    // Libtest has captured the output of the server, and shows only that of the failed test.
-    assert_eq!(ran.text.matches("Ready to accept").count(), 1, "{}", ran.text);
+    // With `--show-output`, each test's section has the output of its own server.
+    let (passed, failed) = ran.text.split_once("\nfailures:\n").unwrap();
+    assert_eq!([passed, failed].map(|it| it.matches("Ready to accept").count()), [1, 1], "{}", ran.text);
 }
 
 #[test]
-fn a_test_that_returns_an_error_of_its_own_keeps_its_directory() {
+fn a_test_that_returns_an_error_of_its_own_has_a_report() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
-    let ran = run(&["wrong_by_error"]);
-    let parent = ran.has(101, 1, 0).directories()[0].parent().unwrap().display().to_string();
+    let (ran, reports) = (run(&["wrong_by_error", "healthy_passes"]), usize::from(is_linked_by_lld()));
+    let head = ran.has(101, 2, reports).head("wrong_by_error");
+    assert_eq!(head.starts_with("test `failures::wrong_by_error` failed"), is_linked_by_lld(), "{}", ran.text);
+    let parent = ran.directories()[0].parent().unwrap().display().to_string();
     assert!(ran.text.contains(&format!("keep their directories in {parent}; ")), "{}", ran.text);
-    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, 1);
+    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, reports + 1);
+}
+
+/// GNU ld removes the entry of the global offset table through which `peer` sees any returned error.
+fn is_linked_by_lld() -> bool {
+    let comment = Command::new("readelf").args(["-p", ".comment"]).arg(std::env::current_exe().unwrap()).output();
+    String::from_utf8_lossy(&comment.unwrap().stdout).contains("LLD")
+}
+
+#[test]
+#[ignore = "run by the test below"]
+fn mistaken_by_failure() -> peer::Result {
+    announced(Redis::new());
+    Err("wrong")?
+}
+
+#[test]
+fn a_test_that_returns_a_failure_has_a_report_with_any_linker() {
+    let ran = run(&["mistaken_by_failure", "healthy_passes"]);
+    assert!(
+        ran.has(101, 2, 1).head("mistaken_by_failure").starts_with("test `failures::mistaken_by_failure` failed at")
+    );
 }
 
 static PID: Mutex<u32> = Mutex::new(0);
@@ -257,8 +281,7 @@ fn a_thread_loses_its_server() {
 
 #[test]
 fn the_crash_of_a_server_of_a_thread_fails_the_run() {
-    let ran = run(&["a_thread_loses_its_server"]);
-    assert!(ran.code == Some(101) && ran.text.contains("no test expected this, so the run fails"), "{}", ran.text);
+    run(&["a_thread_loses_its_server"]).has(101, 0, 1).is_headed_by_the_crash("a_thread_loses_its_server");
 }
 
 #[test]
@@ -271,7 +294,7 @@ fn an_unrecognised_libtest_is_named_and_hides_no_crash() {
     ran.has(101, 2, 1).is_headed_by_the_crash("passes_after_a_crash");
     assert_eq!(ran.text.matches("`peer` does not recognise this version of libtest").count(), 1, "{}", ran.text);
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
-    assert!(ran.code == Some(101) && ran.text.contains("no test expected this, so the run fails"), "{}", ran.text);
+    assert!(ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"), "{}", ran.text);
 }
 
 #[test]
@@ -391,8 +414,8 @@ fn passes_on_a_panic() {
 }
 
 #[test]
-fn a_test_that_passes_on_the_panic_of_a_thread_keeps_its_directory() {
-    run(&["passes_on_a_panic"]).has(101, 1, 0);
+fn a_test_that_passes_on_the_panic_of_a_thread_has_a_report() {
+    run(&["passes_on_a_panic"]).has(101, 1, 1);
 }
 
 #[test]

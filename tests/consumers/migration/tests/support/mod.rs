@@ -29,6 +29,8 @@ impl Redis {
         let mut command = Command::new("redis-server");
         command.args(["--save", "", "--port", &port.to_string()]);
         let peer = block_on(start(StartOptions::from(command).own_dir(true).ready(Ready::Tcp(port)))).unwrap();
+        // Redis listens before it logs that it is ready, but it answers only after that.
+        assert_eq!(ask(port, "PING").unwrap(), "+PONG");
         Self { peer, port }
     }
 

@@ -49,6 +49,21 @@ async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
     Ok(())
 }
 
+#[test]
+fn a_thread_belongs_to_its_test_or_the_run_warns() {
+    let output = child::command("reports::on_a_thread").arg("--nocapture").output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{text}");
+    assert_eq!(text.contains("a thread does not belong to the test that has started it"), is_portable(), "{text}");
+}
+
+#[peer_test]
+#[ignore = "runs for another test"]
+fn on_a_thread() -> peer::Result {
+    assert_eq!(std::thread::spawn(priv_dir).join().unwrap()? == priv_dir()?, !is_portable());
+    Ok(())
+}
+
 #[remote]
 fn give_up() {
     panic!("no space left"); // the panic

@@ -3,6 +3,9 @@
 use std::fs;
 use std::process::Command;
 
+/// Lets a run find its source code.
+pub const PACKAGE: (&str, &str) = ("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"));
+
 pub struct Report(pub String);
 
 impl Report {
@@ -27,9 +30,9 @@ impl Report {
         // With a budget of its own, it does not wait for the slots of other runs.
         command
             .env_clear()
-            .envs(variables.iter().copied())
             .env("XDG_RUNTIME_DIR", &folder)
-            .env("PEER_DUMP_DIR", &folder);
+            .env("PEER_DUMP_DIR", &folder)
+            .envs(variables.iter().copied());
         let output = command.args(["--ignored", "--exact", &name]).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         println!("{text}{}", String::from_utf8_lossy(&output.stderr));
@@ -39,6 +42,19 @@ impl Report {
     #[track_caller]
     pub fn says(&self, text: &str) {
         assert!(self.0.contains(text), "the report lacks: {text}");
+    }
+
+    /// How many lines it has, without the panic that libtest prints before it.
+    pub fn lines(&self) -> usize {
+        let before = self.0.split_once("\nrerun: ").expect("a report").0;
+        before[before.find("the cause is unknown").or_else(|| before.find("peer test `")).unwrap()..].lines().count()
+            + 1
+    }
+
+    /// Reads a file of its bundle.
+    pub fn file(&self, name: &str) -> String {
+        let page = self.0.lines().find_map(|line| line.strip_prefix("its bundle: ")).expect("a bundle");
+        fs::read_to_string(std::path::Path::new(page).with_file_name(name)).unwrap()
     }
 
     /// What it says before the failure that the test saw.

@@ -17,7 +17,19 @@ use crate::{report, runner};
 static UNREPORTED: Mutex<usize> = Mutex::new(0);
 static REPORTED: Condvar = Condvar::new();
 
-static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
+/// The functions that run after the reports, just before the signal ends the process.
+static LAST_STEPS: Mutex<Vec<fn()>> = Mutex::new(Vec::new());
+
+/// Makes `step` run if a signal terminates this process.
+pub(crate) fn before_death(step: fn()) {
+    LazyLock::force(&CANCEL);
+    LAST_STEPS.lock().unwrap_or_else(PoisonError::into_inner).push(step);
+}
+
+pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
+    if !cfg!(feature = "harness") {
+        return Cancel::default();
+    }
     // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
     // terminates libtest at once.
     let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
@@ -32,7 +44,7 @@ static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
 
 /// Calls `test`, which runs and reports one test. If a termination signal has arrived, this function then blocks
 /// forever, to keep libtest from starting the next test.
-pub(super) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
+pub(crate) fn guarded<T>(test: impl FnOnce(&Cancel) -> T) -> T {
     let count = || UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
     *count() += 1;
     let result = test(&CANCEL);
@@ -50,6 +62,8 @@ fn terminate(mut signals: UnixStream) {
         CANCEL.interrupt();
         let count = UNREPORTED.lock().unwrap_or_else(PoisonError::into_inner);
         drop(REPORTED.wait_timeout_while(count, INTERRUPT_GRACE, |count| *count > 0));
+        let steps = LAST_STEPS.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        steps.into_iter().for_each(|step| step());
         os::die_of(signal[0].into());
         os::exit_now(128 + i32::from(signal[0]));
     }

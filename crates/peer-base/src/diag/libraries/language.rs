@@ -1,0 +1,15 @@
+//! The symbols by which a call stack shows what Rust code is doing.
+
+/// A value is being dropped. The names are those of the compiler's drop glue, and of `Drop::drop` in both mangling
+/// schemes.
+pub const DROPS: &[&str] = &["3ptr13drop_in_place", "3ptr9drop_glue", "..Drop$GT$4drop", "3ops4drop4Drop4drop"];
+
+/// A static is being initialized: by `Once`, `OnceLock`, `LazyLock` or `lazy_static`, or by the `OnceCell` of once_cell
+/// or tokio.
+pub const INITIALIZES_STATIC: &[&str] = &["4sync4once", "9once_cell"];
+
+/// Parts of the messages with which `thread::scope` and an unwrapped `join` pass on the panic of another thread.
+pub const PASSES_PANIC_ON: &[&str] = &["a scoped thread panicked", "Any { .. }"];
+
+/// What `anyhow` prints between an error and its backtrace.
+pub const BACKTRACE_OF_ERROR: &str = "\n\nStack backtrace:\n";

@@ -1,0 +1,81 @@
+//! The evidence that the host of a shared fixture sends to a test process.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use peer_base::diag::hang::Hang;
+use peer_base::util::sort;
+use peer_report::cause::evidence::{Evidence, Exit, Panic};
+use peer_report::facts::description::Description;
+use peer_report::facts::line::Line;
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
+use serde::{Deserialize, Serialize};
+
+use super::attempt::AttemptOutcome;
+
+/// The part of an attempt that is about the peers of a shared fixture.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct Remote {
+    problem: Option<Problem>,
+    has_waited: bool,
+    exits: Vec<Exit>,
+    panics: Vec<Panic>,
+    hang: Hang,
+    nodes: Vec<Description>,
+    output: Vec<Line>,
+    comments: Vec<String>,
+    directory: Option<PathBuf>,
+    took: Duration,
+}
+
+impl From<Attempt> for Remote {
+    fn from(Attempt { problem, evidence, nodes, output, comments, directory, took, .. }: Attempt) -> Self {
+        let Evidence { symptom, exits, panics, hang, .. } = evidence.unwrap_or_default();
+        let has_waited = symptom.has_waited;
+        Self { problem, has_waited, exits, panics, hang, nodes: nodes.own, output, comments, directory, took }
+    }
+}
+
+impl Remote {
+    pub(crate) fn is_skip(&self) -> bool {
+        self.problem.as_ref().is_some_and(Problem::is_skip)
+    }
+
+    /// Leaves out the panics and the output from before the last `span`, and counts the time from its beginning. `age`
+    /// is that of the fixture's scope.
+    pub(crate) fn during(mut self, span: Duration, age: Duration) -> Self {
+        let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
+        self.panics.retain(|panic| panic.before <= span || has_exited(panic));
+        let rebased = |line: Line| Some(Line { at: (line.at + span).checked_sub(age)?, ..line });
+        Self { output: self.output.into_iter().filter_map(rebased).collect(), ..self }
+    }
+
+    /// Returns the outcome of a hook that has failed in the host.
+    pub(crate) fn into_outcome(self) -> AttemptOutcome {
+        let Self { problem, has_waited, exits, panics, hang, nodes, output, comments, directory, took } = self;
+        let mut evidence = Evidence { exits, panics, hang, ..Evidence::default() };
+        evidence.symptom.has_waited = has_waited;
+        let evidence = problem.as_ref().is_some_and(Problem::may_have_cause).then_some(evidence);
+        let mut attempt = Attempt { problem, evidence, output, comments, directory, took, ..Attempt::default() };
+        attempt.nodes.own = nodes;
+        attempt.into()
+    }
+
+    /// Adds this to the outcome of a failed test that uses the fixture.
+    pub(crate) fn add_to(self, attempt: &mut Attempt) {
+        let evidence = attempt.evidence.get_or_insert_default();
+        evidence.exits.extend(self.exits);
+        sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
+        evidence.panics.extend(self.panics);
+        sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
+        evidence.hang.extend(self.hang);
+        attempt.nodes.of_groups.extend(self.nodes);
+        attempt.output.extend(self.output);
+        sort::by_key(&mut attempt.output, |line| line.at);
+        attempt.comments.extend(self.comments);
+        attempt
+            .comments
+            .extend(self.directory.map(|it| format!("the directory of its shared fixture: {}", it.display())));
+    }
+}

@@ -1,0 +1,80 @@
+//! Reports a plain test that hangs. It has no time limit, and its thread cannot be stopped.
+
+use std::sync::Once;
+use std::time::Duration;
+
+use peer_base::util::timeouts::Deadline;
+use peer_base::util::{io_thread, threads};
+use peer_report::cause::evidence::Panic;
+use peer_report::cause::first_cause::{Counted, Finding};
+use peer_report::problem::Problem;
+use peer_runtime::api::warning::Warning;
+use peer_runtime::scope::Scope;
+use tokio::sync::oneshot;
+use tokio::task::AbortHandle;
+
+use super::evidence;
+use crate::report::PlainReport;
+use crate::settings::Settings;
+use crate::{ending, run, runner, termination};
+
+/// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and again each time that
+/// its age has doubled. Dropping it ends that.
+pub(super) struct Alarm(AbortHandle);
+
+impl Alarm {
+    pub(super) fn set(scope: &Scope) -> Self {
+        static WATCHED: Once = Once::new();
+        if runner::is_nextest() {
+            // That is how nextest ends a slow test.
+            WATCHED.call_once(|| termination::before_death(report_interrupted));
+        }
+        let factor = Settings::default().or_environment().ok().and_then(|settings| settings.factor);
+        let (limit, scope) = (run::scaled(run::TIMETRAP, factor.unwrap_or(1.0)), scope.clone());
+        let ring = async move {
+            let (mut age, mut pause) = (limit, limit);
+            loop {
+                Deadline::of_user(pause).passed().await;
+                let (scope, (done, is_reported)) = (scope.clone(), oneshot::channel());
+                // If the thread cannot be started, nothing is printed.
+                let _ = threads::spawn("peer-report", move || {
+                    // The send fails if the test has ended.
+                    let _ = done.send(report_defect(&scope, age));
+                });
+                if is_reported.await == Ok(true) {
+                    return;
+                }
+                (age, pause) = (age.saturating_mul(2), age);
+            }
+        };
+        Self(io_thread::spawn(ring).abort_handle())
+    }
+}
+
+impl Drop for Alarm {
+    fn drop(&mut self) {
+        io_thread::abort(&self.0);
+    }
+}
+
+/// The test may just be slow, so only a defect is worth a report. Returns whether there is one.
+fn report_defect(scope: &Scope, age: Duration) -> bool {
+    let outcome = evidence::diagnosed(scope, evidence::now(scope, Some(Problem::TimedOut(age))));
+    let is_expected = |proof: &Counted| {
+        matches!(proof.finding, Finding::Panic(Panic { status: None, .. }))
+            && scope.incidents().policy().allows(Warning::Panic)
+    };
+    let has_defect = outcome.attempt.diagnosis().cause.is_some_and(|cause| !cause.proofs.iter().all(is_expected));
+    has_defect.then(|| PlainReport::new(scope.name(), outcome).print()).is_some()
+}
+
+fn report_interrupted() {
+    for scope in ending::plain_tests() {
+        let outcome = evidence::now(&scope, Some(Problem::Interrupted));
+        if evidence::is_worth_a_report(&outcome) {
+            let report = PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome));
+            report.print();
+            report.confirm();
+        }
+    }
+}

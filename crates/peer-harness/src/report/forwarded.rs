@@ -1,0 +1,64 @@
+//! Prints the output of a plain test's peers into the test's captured output, as it arrives. This is for builds in
+//! which the end of the test cannot be observed. Libtest shows that output only if the test fails.
+
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+use peer_base::util::threads;
+use peer_runtime::scope::Show;
+
+use super::notes;
+use super::plain_test::print_captured;
+
+/// How many bytes are forwarded. Libtest keeps them all in memory.
+const LIMIT: usize = 16 << 20;
+/// How long a test waits for the lines so far to be printed.
+const FLUSHED: Duration = Duration::from_secs(2);
+
+enum Message {
+    Line(String),
+    /// Dropping the sender tells the test that the earlier lines are printed.
+    Flush(mpsc::Sender<()>),
+    End,
+}
+
+pub(crate) struct Forwarded(mpsc::Sender<Message>);
+
+impl Forwarded {
+    /// Must be called on a thread of the test, whose capture the new thread inherits.
+    pub(crate) fn start() -> Option<Self> {
+        let (sender, messages) = mpsc::channel();
+        let forward = move || {
+            let mut printed = 0;
+            for message in messages {
+                match message {
+                    Message::Line(line) if printed < LIMIT => {
+                        printed += line.len();
+                        print_captured(if printed < LIMIT { &line } else { "[peer] the bundle has the later output" });
+                    }
+                    Message::Line(_) => {}
+                    Message::Flush(done) => drop(done),
+                    Message::End => return,
+                }
+            }
+        };
+        threads::spawn("peer-output", forward).ok().map(|()| Self(sender))
+    }
+
+    pub(crate) fn show(&self) -> Show {
+        let sender = self.0.clone();
+        // A send fails only after the test has ended.
+        Arc::new(move |label, line| drop(sender.send(Message::Line(notes::live(label.as_deref(), &line)))))
+    }
+
+    pub(crate) fn flush(&self) {
+        let (done, printed) = mpsc::channel();
+        let _ = self.0.send(Message::Flush(done)).map(|()| printed.recv_timeout(FLUSHED));
+    }
+}
+
+impl Drop for Forwarded {
+    fn drop(&mut self) {
+        let _ = self.0.send(Message::End);
+    }
+}

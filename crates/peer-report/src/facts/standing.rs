@@ -1,0 +1,51 @@
+//! The state of a node when its test failed, and what the test had done to it. Times count from the start of the attempt.
+
+use std::net::IpAddr;
+use std::ops::Range;
+use std::time::Duration;
+
+use peer_base::diag::node_id::NodeId;
+use serde::Serialize;
+
+use super::limits::Limits;
+
+#[derive(Clone, Debug)]
+pub struct Standing {
+    pub id: NodeId,
+    /// Why the node cannot answer, such as `paused`. `None` if it runs, or if it is a tool.
+    pub absence: Option<String>,
+    pub ip: Option<IpAddr>,
+    /// The ports that the node's options declare.
+    pub ports: Vec<Port>,
+    /// `None` if the node does not run on this machine.
+    pub limits: Option<Limits>,
+    pub boots: Vec<Range<Duration>>,
+    /// When the test asked the node to stop.
+    pub stops: Vec<Duration>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Port {
+    pub number: u16,
+    pub name: Option<String>,
+}
+
+impl Standing {
+    /// A node of which only the name is known.
+    pub fn of(id: NodeId) -> Self {
+        Self { id, absence: None, ip: None, ports: Vec::new(), limits: None, boots: Vec::new(), stops: Vec::new() }
+    }
+
+    /// The declared ports, and then the others on which the node listens.
+    pub fn all_ports(&self) -> impl Iterator<Item = Port> {
+        let listeners = self.limits.iter().flat_map(|limits| &limits.listeners);
+        self.ports.iter().cloned().chain(listeners.map(|listener| Port { number: listener.port, name: None }))
+    }
+
+    /// The declared ports of a running node on which nothing listens.
+    pub fn closed_ports(&self) -> impl Iterator<Item = &Port> {
+        // A process without descriptors has just exited, or belongs to another user.
+        let limits = self.limits.as_ref().filter(|limits| self.absence.is_none() && limits.descriptors.is_some());
+        self.ports.iter().filter(move |port| limits.is_some_and(|limits| !limits.open_ports.contains(&port.number)))
+    }
+}

@@ -1,0 +1,51 @@
+//! Identifies the test run. Under nextest, a run consists of many test processes.
+
+use std::sync::OnceLock;
+
+use peer_base::util::{name, setting};
+
+use crate::os::processes::{self, Seen};
+
+/// A test run.
+#[derive(Clone, Debug)]
+pub struct Run {
+    /// The process whose exit ends the run.
+    pub pid: u32,
+    /// No other run has this id, not even in another container.
+    pub id: String,
+}
+
+static OWN: OnceLock<Run> = OnceLock::new();
+
+impl Run {
+    /// Returns the run of nextest, or else the run of this executable.
+    pub fn own() -> &'static Self {
+        OWN.get_or_init(|| Self::of_nextest().unwrap_or(Self { pid: std::process::id(), id: name::random_name(None) }))
+    }
+
+    /// Makes this process a part of `self`, which a test process has passed to it.
+    pub fn join(self) {
+        OWN.get_or_init(|| self);
+    }
+
+    /// Whether the run goes on after this process has exited.
+    pub fn outlives_this_process(&self) -> bool {
+        self.pid != std::process::id()
+    }
+
+    fn of_nextest() -> Option<Self> {
+        let (id, parent) = (setting::text("NEXTEST_RUN_ID")?, std::os::unix::process::parent_id());
+        // A wrapper script may stand between nextest and the test.
+        let ancestors =
+            std::iter::successors(Some(parent), |pid| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0));
+        for pid in ancestors {
+            match &*processes::name(pid) {
+                "cargo-nextest" => return Some(Self { pid, id }),
+                // A test has started another run, which has inherited the variable.
+                "cargo" => return None,
+                _ => {}
+            }
+        }
+        None
+    }
+}

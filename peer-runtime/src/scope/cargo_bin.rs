@@ -1,0 +1,140 @@
+//! Builds a program of the workspace, once for each test run.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_node::diag::error::{Error, ErrorKind};
+use rustix::fs::{FlockOperation, flock};
+
+use super::current;
+use crate::api::options::Exec;
+use crate::origin::build;
+use crate::os::processes;
+use crate::process::client::{self, Output, SpawnRequest, Stdin};
+use crate::process::run::Run;
+use crate::util::cargo::{self, BinBuild};
+
+/// The folder in the profile's directory that has the records and the results of the builds.
+const FOLDER: &str = "peer-bins";
+
+/// How long the record of a run is kept.
+const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// Builds the binary target `name` of any member of the workspace, and returns the path of its executable.
+///
+/// `cargo test` builds only the binaries of the packages that it tests. This function runs `cargo build`, with the
+/// profile and the platform of the test. It does so once for each run, also under nextest, and the build does not count
+/// against the time limit of a test. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`.
+///
+/// In a nextest archive, and if cargo is not installed, it returns the executable that was built before.
+///
+/// # Errors
+/// Fails with the compiler's messages if the build fails, and if neither cargo nor the executable exists.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// #[peer_test]
+/// async fn it_starts() -> peer::Result {
+///     ct_peer!({ program: peer::cargo_bin("kv")?, ready: Ready::Line("listening") }).await?;
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
+    static BUILT: Mutex<BTreeMap<String, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());
+    let Exec { program: name, args } = name.into();
+    let failed = |what: String| Error::new(ErrorKind::Io, format!("building `{}`", name.display()), what);
+    let plan = BinBuild::of(&name, &args).ok_or_else(|| {
+        failed("this executable is not in a target directory of cargo".to_owned()).hint("pass the path of the program")
+    })?;
+    let (key, scope) = (hash(&plan.args), current::existing());
+    let build = || match &plan.cargo {
+        Some(cargo) => {
+            let folder = plan.prebuilt.with_file_name(FOLDER).join(&key);
+            let built = once_for_run(&folder, || build(cargo, &plan, &folder));
+            built.unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display()))).map_err(failed)
+        }
+        None if plan.prebuilt.is_file() => Ok(plan.prebuilt.clone()),
+        None => Err(failed(format!("cargo cannot run here, and `{}` does not exist", plan.prebuilt.display())).hint(
+            "build it with `cargo build --workspace --bins` first; for a nextest archive, also list it under \
+             `archive.include` in `.config/nextest.toml`",
+        )),
+    };
+    let cached = || BUILT.lock().entry(key.clone()).or_insert_with(build).clone();
+    scope.map_or_else(cached, |scope| scope.time_off().during(cached))
+}
+
+/// Returns the result that another process of this run has recorded in `folder`, or else the result of `build`.
+fn once_for_run(folder: &Path, build: impl FnOnce() -> Result<PathBuf, String>) -> io::Result<Result<PathBuf, String>> {
+    // The test executables of one `cargo test` have cargo as their parent.
+    let of_cargo = client::runner().filter(|_| !Run::own().outlives_this_process());
+    let run = of_cargo.map_or_else(|| Run::own().id.clone(), |pid| format!("{pid} {:?}", processes::start_time(pid)));
+    let (records, failed) = (folder.join("runs"), |record: &Path| record.with_extension("failed"));
+    fs::create_dir_all(&records)?;
+    // One lock for all builds, because they may write the same executable.
+    let (lock, record) = (File::create(folder.with_file_name("lock"))?, records.join(hash(&run)));
+    rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
+    let result = match (fs::read_to_string(&record), fs::read_to_string(failed(&record))) {
+        (Ok(path), _) => Ok(path.into()),
+        (_, Ok(why)) => Err(why),
+        _ => {
+            let is_old = |it: &fs::DirEntry| {
+                it.metadata()
+                    .and_then(|it| it.modified())
+                    .is_ok_and(|at| at.elapsed().is_ok_and(|age| age > RECORD_KEPT))
+            };
+            fs::read_dir(&records)?.flatten().filter(is_old).try_for_each(|old| fs::remove_file(old.path()))?;
+            let result = build();
+            match &result {
+                Ok(path) => fs::write(record, path.as_os_str().as_encoded_bytes())?,
+                Err(why) => fs::write(failed(&record), why)?,
+            }
+            result
+        }
+    };
+    // Closing the file would not release the lock while a forked child has a copy of the descriptor.
+    flock(&lock, FlockOperation::Unlock)?;
+    Ok(result)
+}
+
+fn hash(value: &impl Hash) -> String {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    format!("{:016x}", hasher.finish())
+}
+
+/// Runs cargo. Links the executable into `folder`, since a build with other arguments would replace it.
+fn build(cargo: &Path, plan: &BinBuild, folder: &Path) -> Result<PathBuf, String> {
+    // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
+    let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));
+    let removals = removed.flat_map(|name| ["-u".into(), name]);
+    let request = SpawnRequest {
+        program: "env".into(),
+        arg0: None,
+        args: removals.chain([cargo.into()]).chain(plan.args.iter().cloned()).collect::<Vec<OsString>>(),
+        env: Vec::new(),
+        current_dir: plan.directory.clone(),
+        stdin: Stdin::Null,
+        output: Output::Separate,
+        intercept: None,
+        namespaces: Vec::new(),
+    };
+    let messages = threads::block_on(build::output(request))?.text();
+    let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;
+    let (new, own) = (folder.join("new"), folder.join("bin").join(built.file_name().unwrap_or_default()));
+    let link = || {
+        fs::create_dir_all(folder.join("bin"))?;
+        // A rename leaves both names in place if they are links to the same file.
+        let _ = fs::remove_file(&new);
+        fs::hard_link(&built, &new).or_else(|_| fs::copy(&built, &new).map(drop))?;
+        fs::rename(&new, &own)
+    };
+    link().map(|()| own.clone()).map_err(|error| format!("cannot create `{}`: {error}", own.display()))
+}

@@ -1,0 +1,63 @@
+//! `notes ADDRESS [MODE ARGUMENT]` answers one line on each connection. The address is a port or the path of a socket.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::net::UnixListener;
+use std::process::ExitCode;
+use std::sync::Mutex;
+use std::thread;
+
+static NOTES: Mutex<u32> = Mutex::new(0);
+
+fn main() -> std::io::Result<ExitCode> {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let Ok(port) = args[0].parse::<u16>() else {
+        let listener = UnixListener::bind(&args[0])?;
+        println!("listening");
+        listener.incoming().flatten().for_each(|stream| drop(thread::spawn(move || answer(stream))));
+        return Ok(ExitCode::SUCCESS);
+    };
+    let listener = TcpListener::bind(("127.0.0.1", port))?;
+    let mode = args.get(1).map(String::as_str);
+    let upstream = args.get(2).map(TcpStream::connect).transpose()?;
+    println!("listening{}", if cfg!(feature = "loud") { "!" } else { "" });
+    if mode == Some("once") {
+        answer(listener.accept()?.0)?;
+        return Ok(ExitCode::SUCCESS);
+    }
+    let serving =
+        thread::spawn(move || listener.incoming().flatten().for_each(|it| drop(thread::spawn(move || answer(it)))));
+    match upstream {
+        Some(mut upstream) => drop(upstream.read(&mut [0])),
+        None => drop(serving.join()),
+    }
+    assert!(mode != Some("cling"), "the leader is gone");
+    if mode == Some("dangle") {
+        // SAFETY: none. This is a planted crash.
+        unsafe { std::ptr::without_provenance_mut::<u8>(16).write_volatile(1) }; // planted: dangle
+    }
+    eprintln!("the leader is gone");
+    Ok(ExitCode::FAILURE)
+}
+
+fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
+    let mut request = String::new();
+    if BufReader::new(&mut stream).read_line(&mut request)? == 0 {
+        return Ok(());
+    }
+    println!("request: {}", request.trim());
+    match request.trim() {
+        // SAFETY: none. This is the planted crash.
+        "segv" => unsafe { std::ptr::without_provenance_mut::<u8>(8).write_volatile(1) }, // planted: segv
+        "panic" => panic!("no such note"),                                                // planted: panic
+        #[expect(clippy::disallowed_methods, reason = "a planted exit")]
+        "exit" => std::process::exit(3),
+        "deadlock" => {
+            let first = NOTES.lock().unwrap();
+            let second = NOTES.lock().unwrap(); // planted: deadlock
+            println!("{}", *first + *second);
+        }
+        _ => {}
+    }
+    writeln!(stream, "{}", std::process::id())
+}

@@ -1,0 +1,7 @@
+//! Groups with hooks under `peer::main!()`.
+
+#[path = "support/groups.rs"]
+mod groups;
+mod support;
+
+peer::main!();

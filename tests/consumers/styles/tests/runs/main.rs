@@ -1,0 +1,7 @@
+//! Runs the other targets of this crate under libtest and nextest, and reads what they print.
+
+mod programs;
+mod run;
+mod shared;
+mod storms;
+mod styles;
