@@ -13,3 +13,6 @@ pub mod span;
 pub mod stack_frame;
 pub mod stacks;
 pub mod trace;
+
+/// The prefix of the console lines that this library itself writes.
+pub const NOTE: &str = "[peer] ";

@@ -9,6 +9,7 @@ use std::ffi::OsString;
 use std::io::{self, Write};
 use std::sync::Arc;
 
+pub use peer_base::diag::NOTE;
 use peer_base::diag::trace::Trace;
 use peer_base::diag::{backtrace, place};
 use peer_base::os::Start;
@@ -16,9 +17,6 @@ use peer_base::os::Start;
 use crate::api::barrier::BarrierGate;
 use crate::api::mailbox::{Mailboxes, Message};
 use crate::diag::error::{Break, Error, ErrorKind};
-
-/// The prefix of the console lines that this library itself writes.
-pub const NOTE: &str = "[peer] ";
 
 /// A closure that owns a captured stack. Calling the closure looks up the source locations of the user's frames, which
 /// is slow.

@@ -151,7 +151,6 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     // The request fails if the peer is already stopping or down.
     let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
     old.life.wait_gone().await;
-    let before = old.identity.os_pid();
     drop(old);
     handle.adopt()?;
     let operation = if changed.is_some() { "restart_with" } else { RESTART };
@@ -159,7 +158,7 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
         handle.revise(changed);
     }
     let (current, booted) = boot::begin(handle.launch_spec(), true).await?;
-    current.console.fault(&format!("restarted by `{operation}`; the old os pid was {before}"));
+    current.console.fault(&format!("restarted by `{operation}`"));
     handle.replace(current);
     if let Err(error) = handle.adopt() {
         let current = peer.current();

@@ -19,7 +19,7 @@ pub use files::written_files;
 #[cfg(hosts)]
 pub(crate) use libraries::libraries;
 pub use libtest::{observe_tests, observes_errors};
-pub use limits::read_limits;
+pub use limits::{read_limits, read_open_ports};
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;
 pub(crate) use machine::{available_memory, awaits_crash_signal, is_dumping_core, out_of_memory_kills};

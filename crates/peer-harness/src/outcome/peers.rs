@@ -10,6 +10,7 @@ use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
 use peer_report::cause::node_facts::Readings;
 use peer_report::facts::description::Description;
+use peer_report::facts::limits::Limits;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
 use peer_report::foreign::client_errors::mentions_timeout;
@@ -189,9 +190,12 @@ impl Peers {
 
     /// Reads the limits of the peers that still run. Call it before anything stops them.
     fn read_limits(&self) -> Readings {
-        let (names, pids): (Vec<_>, Vec<_>) =
-            self.all().filter_map(|it| Some((it.name().to_owned(), it.local_pid()?))).unzip();
-        names.into_iter().zip(os::read_limits(&pids)).collect()
+        let (peers, pids): (Vec<_>, Vec<_>) = self.all().filter_map(|it| Some((it, it.local_pid()?))).unzip();
+        let with_ports = |((peer, pid), limits): ((&Snapshot, &u32), Limits)| {
+            let open_ports = if peer.ports().is_empty() { None } else { os::read_open_ports(*pid) };
+            (peer.name().to_owned(), Limits { open_ports, ..limits })
+        };
+        peers.into_iter().zip(&pids).zip(os::read_limits(&pids)).map(with_ports).collect()
     }
 
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.

@@ -103,7 +103,8 @@ fn may_explain(evidence: &Evidence, proof: &Finding, has_request: bool) -> bool 
         Finding::Chain(stall) => {
             // A thread of its own is the right place for long work, but a runtime that stalls delays all its tasks.
             let may_be_work = stall.parties.first().is_some_and(|it| it.is_thread && it.state == Activity::Spins);
-            is_named || is_awaited(evidence, stall) || !has_request && (symptom.has_waited || !may_be_work)
+            let is_uninvolved = has_request || !symptom.has_waited && (may_be_work || !symptom.nodes.is_empty());
+            is_named || is_awaited(evidence, stall) || !is_uninvolved
         }
         Finding::Panic(Panic { node, status: None, .. }) => {
             let is_outlived = panics.iter().filter(|it| it.node == *node).all(|it| it.replies >= MANY_REPLIES);

@@ -46,6 +46,7 @@ pub struct Limits {
     /// The usage of each memory limit that is set, in bytes.
     pub memory: Vec<(MemoryLimit, Usage)>,
     pub listeners: Vec<Listener>,
-    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process has them.
-    pub open_ports: Vec<u16>,
+    /// The ports of all TCP listeners and UDP sockets in the network namespace, whichever process has them. They
+    /// are only read for a node that declares ports.
+    pub open_ports: Option<Vec<u16>>,
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use peer_base::diag::NOTE;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,10 +30,9 @@ pub enum LineKind {
 }
 
 impl Line {
-    /// The first clause of a note, without the `[peer]` before it.
+    /// The text of a note, without its prefix.
     pub fn note(&self) -> &str {
-        let text = self.text.split_once("] ").map_or(&*self.text, |(_, text)| text);
-        text.split_once("; ").map_or(text, |(first, _)| first)
+        self.text.strip_prefix(NOTE).unwrap_or(&self.text)
     }
 
     pub fn bytes(&self) -> usize {

@@ -46,6 +46,7 @@ impl Standing {
     pub fn closed_ports(&self) -> impl Iterator<Item = &Port> {
         // A process without descriptors has just exited, or belongs to another user.
         let limits = self.limits.as_ref().filter(|limits| self.absence.is_none() && limits.descriptors.is_some());
-        self.ports.iter().filter(move |port| limits.is_some_and(|limits| !limits.open_ports.contains(&port.number)))
+        let open = limits.and_then(|limits| limits.open_ports.as_ref());
+        self.ports.iter().filter(move |port| open.is_some_and(|open| !open.contains(&port.number)))
     }
 }

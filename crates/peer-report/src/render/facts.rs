@@ -45,7 +45,7 @@ fn absent(nodes: &[(NodeId, String)]) -> Option<String> {
         _ if others.iter().all(|(_, other)| other == why) => {
             format!("{} are {why}", list(&nodes.iter().map(|(node, _)| node).collect::<Vec<_>>()))
         }
-        _ => list(&nodes.iter().map(|(node, why)| format!("{node} is {why}")).collect::<Vec<_>>()),
+        _ => nodes.iter().map(|(node, why)| format!("{node} is {why}")).collect::<Vec<_>>().join("; "),
     })
 }
 
@@ -150,7 +150,12 @@ mod tests {
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
         let listeners = vec![Listener { port: 7000, unaccepted }];
-        Limits { descriptors: Some(Usage { used, limit: 96 }), listeners, open_ports: vec![7000], ..Limits::default() }
+        Limits {
+            descriptors: Some(Usage { used, limit: 96 }),
+            listeners,
+            open_ports: Some(vec![7000]),
+            ..Limits::default()
+        }
     }
 
     fn memory(kind: MemoryLimit, used: u64) -> Limits {

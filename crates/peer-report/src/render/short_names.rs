@@ -70,7 +70,7 @@ fn distinguishing(names: &[&str]) -> Vec<String> {
     }
     let short = |words: &Vec<&str>| {
         let part = words[before..words.len() - behind].join("-");
-        match words[..before].last() {
+        match words[..before].iter().rfind(|word| !word.is_empty()) {
             _ if !part.bytes().all(|byte| byte.is_ascii_digit()) => part,
             Some(word) => format!("{}-{part}", end_of(word)),
             None => words.join("-"),
@@ -108,6 +108,7 @@ mod tests {
             short(&["a_value_is_replicated-1", "a_value_is_replicated-2"]),
             ["…_replicated-1", "…_replicated-2"]
         );
+        assert_eq!(short(&["cut--1", "cut--2"]), ["cut-1", "cut-2"]);
         assert_eq!(short(&["1-db", "2-db"]), ["1-db", "2-db"]);
     }
 }

@@ -39,7 +39,7 @@ impl Snapshot {
     }
 
     /// The named ports, and that of the readiness condition.
-    fn ports(&self) -> Vec<Port> {
+    pub fn ports(&self) -> Vec<Port> {
         let options = &self.peer.identity.options;
         let mut all: Vec<_> =
             options.ports.0.iter().map(|(name, number)| Port { number: *number, name: Some(name.clone()) }).collect();

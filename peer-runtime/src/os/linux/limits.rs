@@ -69,14 +69,16 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
         resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
         memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
         listeners: listeners.into_values().collect(),
-        open_ports: open_ports(Proc::Id(pids[0])),
+        open_ports: None,
     }
 }
 
-/// A daemon or a container's proxy may own the socket of a node, so this reads the whole network namespace.
-fn open_ports(process: Proc) -> Vec<u16> {
+/// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process. A daemon or a
+/// container's proxy may own the socket of a node.
+pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
+    let process = Proc::Id(pid);
     let listeners = process.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
-    listeners.chain(process.udp_table()).map(|row| row.local.port()).collect()
+    Some(listeners.chain(process.udp_table()).map(|row| row.local.port()).collect())
 }
 
 struct Process {

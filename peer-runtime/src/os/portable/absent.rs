@@ -10,6 +10,10 @@ pub fn read_limits(_: &[u32]) -> Vec<peer_report::facts::limits::Limits> {
     Vec::new()
 }
 
+pub fn read_open_ports(_: u32) -> Option<Vec<u16>> {
+    None
+}
+
 pub(crate) fn available_memory() -> Option<u64> {
     None
 }

@@ -229,6 +229,9 @@ fn a_spin_on_an_uninvolved_node_follows_the_failure() {
     let hang = Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..Hang::default() };
     let mut evidence = Evidence { hang, ..Evidence::default() };
     assert_eq!(head(&evidence), Some((Class::Proof, 1)), "a task delays others");
+    evidence.symptom.nodes.push(NodeId::named("a"));
+    assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (None, 1), "the failure is about another node");
+    evidence.symptom.nodes.clear();
     evidence.hang.stalls[0].parties[0].is_thread = true;
     let Diagnosis { cause, bystanders, asides } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
