@@ -215,8 +215,9 @@ mod tests {
             (1, "n1", "2026-12-26T13:20:01Z ERROR lost 127.0.0.1:7001"),
         ]);
         let lines = lines(&facts);
-        assert!(lines[0].starts_with("`nodes[2]` warned at 3.000s: the disk is ") && !lines[0].contains('\x07'));
-        assert_eq!(lines[1..], ["`nodes[1]` and 2 more nodes logged 3 times, first at 1.000s: lost 127.0.0.1:7001"]);
+        assert!(lines[1].starts_with("`nodes[2]` warned at 3.000s: the disk is ") && !lines[1].contains('\x07'));
+        assert_eq!(lines[0], "`nodes[1]` and 2 more nodes logged 3 times, first at 1.000s: lost 127.0.0.1:7001");
+        assert_eq!(lines.len(), 2);
     }
 
     #[test]

@@ -69,6 +69,8 @@ struct Context<'a> {
 struct Rank {
     /// Any message before one that follows a fault.
     is_unprovoked: bool,
+    /// Any message before one that healthy nodes would log, too.
+    is_unusual: bool,
     points: u8,
     /// A cause comes before its consequences.
     first: Reverse<Duration>,
@@ -119,15 +121,17 @@ impl Context<'_> {
         if first_later.is_none() && message.level < Level::Error && !is_alone && follows.is_none() {
             return None;
         }
-        // Healthy servers also repeat warnings, but they do so from their start, and on all nodes.
+        let is_old = lines.len() >= REPEATS && nodes.iter().any(|node| repeats_since_boot(node, lines));
         let is_of_restart = first_later.is_none() && follows.is_some();
-        let is_new = is_of_restart
-            || first_later == Some(message.first()) && (lines.len() < REPEATS || message.first() > self.until / 4);
+        let is_new = is_of_restart || first_later == Some(message.first()) && !is_old;
         let is_recent = first_later.is_some() && message.last() + AFTERMATH / 2 >= self.until;
         let signs = [(is_new, 3), (message.level == Level::Error, 2), (is_alone, 2), (!is_echo, 1), (is_recent, 1)];
-        let is_expected = is_echo && follows.is_some();
-        let points = signs.iter().filter(|(holds, _)| *holds && !is_expected).map(|(_, points)| points).sum();
-        let rank = Rank { is_unprovoked: follows.is_none(), points, first: Reverse(message.first()) };
+        let points = signs.iter().filter(|(holds, _)| *holds).map(|(_, points)| points).sum();
+        // Healthy servers also repeat warnings, but they do so from their start, and on all nodes.
+        let is_routine = is_old && nodes.len() == self.loggers && self.loggers > 1;
+        let is_expected = is_echo && (follows.is_some() || first_later.is_none());
+        let (is_unprovoked, is_unusual) = (follows.is_none(), !is_routine && !is_expected);
+        let rank = Rank { is_unprovoked, is_unusual, points, first: Reverse(message.first()) };
         let (nodes, follows) = (nodes.iter().map(|node| node.id.clone()).collect(), follows.cloned());
         let (level, count, first) = (message.level, lines.len(), message.first());
         Some((rank, LogFact { level, text, nodes, count, first, follows, addresses: Vec::new() }))
@@ -138,4 +142,11 @@ impl Context<'_> {
         let earlier = &self.faults[..self.faults.partition_point(|fault| fault.at <= at)];
         earlier.iter().rfind(|fault| at <= if is_echo { fault.back_at } else { fault.end } + AFTERMATH)
     }
+}
+
+/// Whether a node has logged these lines since its first boot: it waited hardly longer for the first than for a later one.
+fn repeats_since_boot(node: &Standing, lines: &[&Line]) -> bool {
+    let times: Vec<Duration> = lines.iter().filter(|line| *line.node == *node.id.name).map(|line| line.at).collect();
+    let booted = node.boots.first().map_or(Duration::ZERO, |boot| boot.end);
+    times.windows(2).any(|pair| times[0].saturating_sub(booted) <= (pair[1] - pair[0]) * 5 / 4)
 }

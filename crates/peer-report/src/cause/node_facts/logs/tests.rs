@@ -44,6 +44,20 @@ fn a_single_warning_outranks_the_noise_of_all_nodes() {
 }
 
 #[test]
+fn a_slow_timer_of_all_nodes_is_routine_but_a_single_late_error_is_not() {
+    let mut lines = everywhere([4800, 9600], "ERROR no usage report");
+    lines.extend((200..10_000).step_by(500).map(|at| (at, "b", "WARN oversized frame")));
+    lines.extend(everywhere([9500], "ERROR quorum lost"));
+    assert_eq!(texts(&ranked(&lines, None)), ["quorum lost", "oversized frame", "no usage report"]);
+}
+
+#[test]
+fn a_lost_connection_during_the_boot_comes_after_other_warnings() {
+    let lines = [vec![(50, "a", "ERROR connection refused")], everywhere([3000], "WARN stale read")].concat();
+    assert_eq!(texts(&ranked(&lines, None)), ["stale read", "connection refused"]);
+}
+
+#[test]
 fn a_warning_of_the_boot_stands_out_only_on_a_single_node() {
     let lines = [everywhere([50], "WARN no TLS"), vec![(50, "c", "WARN unknown option")]].concat();
     assert_eq!(texts(&ranked(&lines, None)), ["unknown option"]);
@@ -51,7 +65,8 @@ fn a_warning_of_the_boot_stands_out_only_on_a_single_node() {
 
 #[test]
 fn a_storm_that_begins_late_outranks_one_that_was_always_there() {
-    let lines = [everywhere(200..300, "WARN slow tick"), everywhere(9000..9100, "WARN retrying")].concat();
+    let lines =
+        [everywhere((200..10_000).step_by(100), "WARN slow tick"), everywhere(9000..9100, "WARN retrying")].concat();
     assert_eq!(texts(&ranked(&lines, None)), ["retrying", "slow tick"]);
 }
 
