@@ -48,7 +48,8 @@ fn a_slow_timer_of_all_nodes_is_routine_but_a_single_late_error_is_not() {
     let mut lines = everywhere([4800, 9600], "ERROR no usage report");
     lines.extend((200..10_000).step_by(500).map(|at| (at, "b", "WARN oversized frame")));
     lines.extend(everywhere([9500], "ERROR quorum lost"));
-    assert_eq!(texts(&ranked(&lines, None)), ["quorum lost", "oversized frame", "no usage report"]);
+    lines.extend(everywhere([5000], "WARN stale read"));
+    assert_eq!(texts(&ranked(&lines, None)), ["quorum lost", "oversized frame", "stale read", "no usage report"]);
 }
 
 #[test]
