@@ -44,8 +44,7 @@ impl Standing {
 
     /// The declared ports of a running node on which nothing listens.
     pub fn closed_ports(&self) -> impl Iterator<Item = &Port> {
-        // A process without descriptors has just exited, or belongs to another user.
-        let limits = self.limits.as_ref().filter(|limits| self.absence.is_none() && limits.descriptors.is_some());
+        let limits = self.limits.as_ref().filter(|_| self.absence.is_none());
         let open = limits.and_then(|limits| limits.open_ports.as_ref());
         self.ports.iter().filter(move |port| open.is_some_and(|open| !open.contains(&port.number)))
     }

@@ -74,11 +74,12 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
 }
 
 /// Returns the ports of all TCP listeners and UDP sockets in the network namespace of a process. A daemon or a
-/// container's proxy may own the socket of a node.
+/// container's proxy may own the socket of a node. Returns `None` if the process has exited, or belongs to another user.
 pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
     let process = Proc::Id(pid);
     let listeners = process.tcp_table().into_iter().filter(|row| row.state == TcpState::Listening);
-    Some(listeners.chain(process.udp_table()).map(|row| row.local.port()).collect())
+    let ports = listeners.chain(process.udp_table()).map(|row| row.local.port()).collect();
+    process.network_namespace().is_ok().then_some(ports)
 }
 
 struct Process {
@@ -169,6 +170,7 @@ mod tests {
     #[test]
     fn nothing_is_known_of_a_process_that_is_gone() {
         assert_eq!(read_limits(&[u32::MAX]), [Limits::default()]);
+        assert_eq!(read_open_ports(u32::MAX), None);
     }
 
     #[test]

@@ -121,14 +121,15 @@ impl Context<'_> {
         if first_later.is_none() && message.level < Level::Error && !is_alone && follows.is_none() {
             return None;
         }
-        let is_old = lines.len() >= REPEATS && nodes.iter().any(|node| repeats_since_boot(node, lines));
+        let repeaters = nodes.iter().filter(|node| repeats_since_boot(node, lines)).count();
+        let is_old = lines.len() >= REPEATS && repeaters > 0;
         let is_of_restart = first_later.is_none() && follows.is_some();
         let is_new = is_of_restart || first_later == Some(message.first()) && !is_old;
         let is_recent = first_later.is_some() && message.last() + AFTERMATH / 2 >= self.until;
         let signs = [(is_new, 3), (message.level == Level::Error, 2), (is_alone, 2), (!is_echo, 1), (is_recent, 1)];
         let points = signs.iter().filter(|(holds, _)| *holds).map(|(_, points)| points).sum();
         // Healthy servers also repeat warnings, but they do so from their start, and on all nodes.
-        let is_routine = is_old && nodes.len() == self.loggers && self.loggers > 1;
+        let is_routine = repeaters == self.loggers && self.loggers > 1;
         let is_expected = is_echo && (follows.is_some() || first_later.is_none());
         let (is_unprovoked, is_unusual) = (follows.is_none(), !is_routine && !is_expected);
         let rank = Rank { is_unprovoked, is_unusual, points, first: Reverse(message.first()) };

@@ -53,6 +53,13 @@ fn a_slow_timer_of_all_nodes_is_routine_but_a_single_late_error_is_not() {
 }
 
 #[test]
+fn an_error_that_spreads_from_one_node_is_not_routine() {
+    let mut lines: Vec<_> = (200..9000).step_by(500).map(|at| (at, "a", "ERROR no quorum")).collect();
+    lines.extend([everywhere([9500], "ERROR no quorum"), everywhere([5000], "WARN stale read")].concat());
+    assert_eq!(texts(&ranked(&lines, None)), ["no quorum", "stale read"]);
+}
+
+#[test]
 fn a_lost_connection_during_the_boot_comes_after_other_warnings() {
     let lines = [vec![(50, "a", "ERROR connection refused")], everywhere([3000], "WARN stale read")].concat();
     assert_eq!(texts(&ranked(&lines, None)), ["stale read", "connection refused"]);
