@@ -76,10 +76,12 @@ impl Ran {
         reports.map(|path| std::fs::read_to_string(path).unwrap()).collect()
     }
 
-    /// The first line of the last section about this test.
+    /// The first line of the last section about this test, after any facts. Redis listens before it logs the warnings
+    /// of its start, so those are facts in some runs.
     fn head(&self, test: &str) -> &str {
         let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
-        section.lines().skip(1).find(|line| !line.starts_with("DIRECTORY")).unwrap()
+        let is_fact = |line: &str| line == "the cause is unknown; facts about the nodes:" || line.contains("` warned ");
+        section.lines().skip(1).find(|line| !line.starts_with("DIRECTORY") && !is_fact(line)).unwrap()
     }
 
     #[track_caller]
