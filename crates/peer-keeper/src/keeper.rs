@@ -3,6 +3,22 @@
 //! It spawns the processes that the origin requests, and reports their exits. It also adopts orphans, so every process
 //! that a peer starts remains its descendant. When the origin exits for any reason, the keeper kills all its
 //! descendants.
+//!
+//! The keeper is a separate process, because whatever cleans up after a killed origin must outlive the origin. No
+//! kernel mechanism does that for a whole process tree:
+//!
+//! - Parent-death signals reach only direct children.
+//! - A daemon leaves its process group and its session with `setsid`.
+//! - `env -i` removes a marker from the environment.
+//! - Control groups and pid namespaces need privileges that a test run often lacks.
+//!
+//! The keeper needs no privileges. On Linux, it is a child subreaper, and watches the origin through a pidfd. It blocks
+//! signals and runs in its own session, so a signal that is meant for the origin does not end it.
+//!
+//! If the keeper itself is killed on Linux, parent-death signals end its children, and the origin kills all other
+//! processes that have their tags.
+//!
+//! The keeper never traces a process, because it would mistake the stops of traced threads for exits of its children.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

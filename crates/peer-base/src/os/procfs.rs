@@ -1,7 +1,10 @@
 //! The only module that names paths in `/proc`. proc(5) describes the files.
 //!
-//! It also parses the formats that have several users. Invalid UTF-8, which the name of a thread or of a mapped file may
-//! contain, is replaced. Everything here allocates, so a signal handler, or a child before `exec`, must not call it.
+//! It also parses the formats that have several users. This crate is part of users' servers, so a parser that only one
+//! feature needs stays with that feature.
+//!
+//! Invalid UTF-8, which the name of a thread or of a mapped file may contain, is replaced. Everything here allocates,
+//! so a signal handler, or a child before `exec`, must not call it.
 
 mod fields;
 mod maps;

@@ -12,6 +12,10 @@ use crate::wire::{DESCRIPTORS, Spawn, SpawnFailure, Step};
 /// The search path for a process without `PATH`, as in the C library.
 const DEFAULT_PATH: &[u8] = b"/bin:/usr/bin";
 
+/// Reserves the peer's name across processes.
+///
+/// The keeper holds the name, because the origin has many threads. A child that one of them has forked keeps a copy of
+/// each descriptor until `exec`, so a name that the origin had released could still be taken.
 pub(super) fn hold_name(spawn: &Spawn) -> Result<Option<NameLease>, SpawnFailure> {
     let held = spawn.name.as_deref().map(NameLease::take).transpose();
     held.map_err(|error| SpawnFailure { step: Step::Name, errno: errno(&error) })

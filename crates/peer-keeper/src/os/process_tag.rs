@@ -1,8 +1,8 @@
 //! Tags that identify a peer and all its descendants. A process keeps its tag when it changes its parent, session or
 //! environment.
 //!
-//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit and the kernel ignores. A tag
-//! must therefore be below the hard limit.
+//! On Linux, a tag is stored as the soft limit of `RLIMIT_LOCKS`, which children inherit, the kernel ignores, and
+//! programs do not reset by accident. A tag must therefore be below the hard limit.
 //!
 //! An administrator may also have set this limit, and such a value must not be mistaken for a tag. So every tag has a
 //! fixed remainder modulo `DIVISOR`, which round numbers do not have. If the hard limit allows it, a tag is also larger

@@ -5,6 +5,8 @@
 //!
 //! Defining a `pthread_create` symbol would have two drawbacks: it would also affect servers, and it would hide a
 //! sanitizer's version of the function.
+//!
+//! The entry is replaced only in a node without `main`, and in an executable that links the harness.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_int, c_void};

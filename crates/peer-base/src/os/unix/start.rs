@@ -1,5 +1,8 @@
 //! Runs code before `main`, in a constructor of this executable. That code can access the command-line arguments and
 //! run the remaining constructors.
+//!
+//! The `ctor` crate is not used, because it provides neither: a node must hide one of its arguments, and a node without
+//! `main` must run the constructors that follow its own.
 
 use std::ffi::{CStr, OsString, c_char, c_int};
 use std::os::unix::ffi::OsStringExt;

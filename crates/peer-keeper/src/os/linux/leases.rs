@@ -1,4 +1,6 @@
 //! Names that are shared between processes, and released when their holder exits.
+//!
+//! A name is an abstract Unix socket, because binding one is atomic, and the socket disappears when its holder dies.
 
 use std::io;
 use std::os::linux::net::SocketAddrExt;

@@ -1,5 +1,5 @@
 //! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's session, or has the
-//! peer's tag in its environment.
+//! peer's tag in its environment. The scan is needed because this back end has no child subreaper.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};

@@ -1,5 +1,5 @@
 //! Kills a process subtree whose members may be starting new processes. The processes first get SIGSTOP, until a search
-//! finds no new ones. Then they all get SIGKILL.
+//! finds no new ones. Then they all get SIGKILL. A stopped process cannot fork, so none escapes the kill.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
