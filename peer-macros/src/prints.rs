@@ -2,6 +2,11 @@
 //! test.
 //!
 //! Only the arguments change. The user's macro still prints, so libtest captures the same text, and lints see the same call.
+//!
+//! Stable Rust cannot read libtest's captured output, and redirecting standard output to a pipe would lose the last
+//! lines of a process that aborts. So the arguments are wrapped in a value that records a copy of the text when it is
+//! formatted. The body stays as it is if the crate may give the name of a print macro another meaning (see
+//! `own_prints`).
 
 use proc_macro2::{Delimiter, Group, TokenStream, TokenTree};
 use quote::quote;

@@ -1,4 +1,8 @@
 //! Encodes serde values as payloads, in one of three encodings. The message header names the encoding.
+//!
+//! Identical builds use postcard, which is fast. The build id of the linker shows whether two builds are identical.
+//! Different builds, and all calls by name, use MessagePack with named fields, because postcard can decode a value as
+//! the wrong type without reporting an error.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use peer_base::util::setting;
 
 /// The environment variable that holds the IP address of a process. The origin sets it for peers on other hosts.
+///
+/// Unlike a field of the boot specification, a variable also reaches programs, and servers built from older releases.
 pub const VARIABLE: &str = "PEER_IP";
 
 pub const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);

@@ -1,4 +1,6 @@
 //! Mailboxes: named receivers of typed messages, and the addresses they can be reached by.
+//!
+//! A message waits until its mailbox is opened, because tests often send before the receiver has opened the mailbox.
 
 use std::collections::{HashMap, VecDeque};
 use std::fmt;

@@ -1,4 +1,7 @@
 //! An EPMD server inside this process, so that test runs neither use the machine's EPMD nor leave a daemon behind.
+//!
+//! This library never starts the EPMD daemon, which would outlive the test and listen on all interfaces. Unlike `erl`,
+//! the Rust peer of an Erlang origin does not start it either.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,7 @@
 //! The state of a node whose origin is an Erlang node.
+//!
+//! `NodeRuntime` stores this state, and the logic in `node/erlang` uses `NodeRuntime`. One module for both would form
+//! an import cycle.
 
 use std::io;
 use std::os::fd::OwnedFd;

@@ -65,6 +65,9 @@ pub trait Extension: Sync {
     }
 
     /// Captures the stack of the calling thread.
+    ///
+    /// A server that links only this crate has no unwinder of ours, so it uses the slower backtrace of the standard
+    /// library.
     fn capture_stack(&self) -> CapturedStack {
         let captured = Backtrace::force_capture();
         Box::new(move || place::trace(&backtrace::parse(&captured.to_string(), "")))

@@ -2,7 +2,8 @@
 //!
 //! The leader is the thread that holds the [`Lead`], the right to read the connection. When it reads a call, it
 //! releases the lead, runs the function and sends the reply. Then it takes the lead back, unless another thread has
-//! taken it. So a short call needs no second thread, and a long call does not block other calls.
+//! taken it. So a short call needs no second thread, and a long call does not block other calls. `Halt` is read even
+//! while functions are running.
 //!
 //! The replies to a burst of calls are batched. If they are still queued when the leader changes, the next leader sends
 //! them.

@@ -1,5 +1,8 @@
 //! Tunnels the frames of a Rust node through Erlang distribution. An Erlang process on each side sends the bytes to its
 //! counterpart as binaries. An empty binary closes one direction.
+//!
+//! The frames are this crate's own, so typed calls, barriers and stack reports work as on any other connection. The
+//! node is still a member of the Erlang cluster.
 
 use std::io;
 use std::os::unix::net::UnixStream as Blocking;

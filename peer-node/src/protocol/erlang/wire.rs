@@ -2,6 +2,9 @@
 //!
 //! Messages are translated to and from that protocol where they leave and enter this process. So all other code handles
 //! only this crate's messages. Messages that have no Erlang equivalent are dropped.
+//!
+//! The arguments of an incoming call remain an Erlang term until the function has been looked up, because only the
+//! function's signature says which Rust types they have.
 
 use peer_base::util::buffers;
 

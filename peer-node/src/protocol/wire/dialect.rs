@@ -1,5 +1,7 @@
 //! Translates a foreign wire format (a dialect) at the point where bytes enter and leave this process. The only dialect
 //! is Erlang's.
+//!
+//! Control connections know only the traits of this module, and no Erlang code.
 
 use std::fmt::Debug;
 

@@ -1,4 +1,6 @@
 //! The messages, in both directions: the whole contract between an origin and a node.
+//!
+//! The enums have the same variants with and without the feature `erlang`.
 
 use std::ffi::OsString;
 use std::fmt;
