@@ -1,4 +1,7 @@
 //! Connects this crate to `peer-node`, whose hook runs before `main`.
+//!
+//! `peer-harness` in turn registers in a link-time table of this module. So this crate has no feature for the harness
+//! or for `junit`, and enabling them does not rebuild it.
 
 use std::ffi::OsString;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! The list of a scope's incidents.
+//!
+//! The list holds exits, printed crash reports, leaks and caveats. It stores facts and not verdicts, because a later
+//! observation or a call of `allow` can change a verdict. So each query judges the entries again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;

@@ -3,6 +3,11 @@
 //! An error counts as an observation only if it reaches the test's own code. Some errors are *consumed* instead, which
 //! means that the test never sees them: a history records them, or the nemesis or a cleanup receives them.
 //! `is_for_test` is the only place that decides whether an error reaches the test or is consumed.
+//!
+//! An error cannot be tracked to its final receiver: a history receives it only as text, and often after user code has
+//! wrapped it or another task has passed it on. So the decision depends on which code is polling the failing future,
+//! and on whether a history operation or a cleanup is in progress in the scope. In case of doubt, the error is no
+//! observation, and the crash fails the test.
 
 use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering};

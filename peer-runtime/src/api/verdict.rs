@@ -2,6 +2,9 @@
 //!
 //! `judge` is the only place that decides this, and it reads only recorded facts. An incident is silent only if a rule
 //! here says that the test has asked for it. The book has the same rules as tables, in `docs/src/crashes.md`.
+//!
+//! The facts are how the process ended, the test's requests and observations, how the peer is linked, and the policy.
+//! The nemesis and an exploration use the same function, each with its own `Context`.
 
 use peer_base::diag::reason::Reason;
 

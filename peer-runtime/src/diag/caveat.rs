@@ -3,6 +3,9 @@
 //! An injected fault, for example, may turn out to have no effect. So the code that injects the fault raises a
 //! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
 //! return or a dropped future cannot lose it.
+//!
+//! A history, a disk fault, and each fault in the list of a nemesis raise a caveat when they begin. A caveat that is
+//! not withdrawn is an incident.
 
 use std::fmt;
 use std::path::PathBuf;

@@ -1,4 +1,7 @@
 //! Turns the crash reports in the output of one process into incidents, and knows whether they announce its end.
+//!
+//! A report is no proof that the process ends, so it only delays a request such as a stop. If the process then dies in
+//! the way that fits the report, its death counts as announced before the request, and the request does not excuse it.
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -1,4 +1,11 @@
 //! The future that represents a remote call on the caller's side.
+//!
+//! The arguments are encoded when the call is created. The thread that first polls the call also writes it to the
+//! connection, unless another frame is queued.
+//!
+//! The reply passes through the I/O thread, which costs each call a third context switch. But a caller that read the
+//! connection itself would block its runtime, and its call could return before the origin had read what the function
+//! printed.
 
 use std::fmt;
 use std::future::Future;

@@ -48,6 +48,8 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
 
 /// Checks the process repeatedly. Returns as soon as the process is healthy, or once it has shown signs of exiting for
 /// [`LOOK_AT_CRASH`]. A process that really is exiting is usually gone before then.
+///
+/// For a process on another host, the relay performs each check.
 pub(super) async fn examine(peer: &Incarnation, depth: CheckDepth) -> Condition {
     // First handle pending I/O, because the console or the connection may have reported a crash a moment ago.
     io_thread::arrived().await;

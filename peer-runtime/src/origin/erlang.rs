@@ -1,5 +1,8 @@
 //! Support for peers that are Erlang nodes. They use the same control process and call mechanism as other peers. This
 //! module adds the Erlang-specific parts: the connection, the start of applications, and the formatting of exceptions.
+//!
+//! This is a module and not a crate, because it uses much of the origin's private state. Without the feature `erlang`,
+//! `cfg_attr` selects the stub `none.rs` instead.
 
 mod calls;
 mod connection;

@@ -1,4 +1,7 @@
 //! One process of a peer. A restart replaces it.
+//!
+//! A `Handle` represents the peer across its restarts, and refers to the current `Incarnation`. An incarnation groups
+//! the state of the process, mainly its `Identity`, `Link`, `Console` and `Life`.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -3,6 +3,9 @@
 //!
 //! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
 //! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
+//!
+//! The test's readers and the last lines in an error both come from the journal. The console of the scope separately
+//! keeps the lines of all its peers in their common order, for the timeline of a report.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -222,7 +225,8 @@ impl Journal {
 }
 
 /// Creates the journal file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
-/// peer outlives its test's directory. It also disappears if the origin is killed.
+/// peer outlives its test's directory. It also disappears if the origin is killed. The file is not inside a
+/// test's directory, where it could be on a simulated disk.
 fn create() -> io::Result<File> {
     loop {
         let path = resources::base().join(name::random_name("peer-output"));

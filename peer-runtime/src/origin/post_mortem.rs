@@ -62,7 +62,8 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
     let Some(pid) = address::local_pid(peer).filter(|_| stacks::CAN_INSPECT && is_rust) else { return };
     let nodes = vec![(peer.identity.id(), Some(pid))];
     let look = async {
-        // The time for the stop is over, so the process must not go on while it is read.
+        // The time for the stop is over. Reading the tasks takes time, in which a running process could still finish
+        // and so change the verdict.
         peer.process.pause().await.ok()?;
         let sampled = move || {
             let all = stacks::Stacks::of(nodes, |_| None);

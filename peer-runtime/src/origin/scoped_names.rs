@@ -1,5 +1,7 @@
 //! Gives each peer a name that is unique within its scope. That name is used in the console, in reports, at barriers,
 //! and for the peer's directory.
+//!
+//! A name is reserved together with its host, so peers on different hosts may have the same name.
 
 use std::collections::HashMap;
 use std::sync::Arc;

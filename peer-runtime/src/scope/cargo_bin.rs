@@ -1,4 +1,7 @@
 //! Builds a program of the workspace, once for each test run.
+//!
+//! Cargo links the latest build of a binary to one path, whatever its features. So this module links each result into a
+//! folder that is named after the build's arguments, and records there which run has built it.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -110,7 +113,7 @@ fn hash(value: &impl Hash) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// Runs cargo. Links the executable into `folder`, since a build with other arguments would replace it.
+/// Runs cargo, and links the executable into `folder`.
 fn build(cargo: &Path, plan: &BinBuild, folder: &Path) -> Result<PathBuf, String> {
     // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
     let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));

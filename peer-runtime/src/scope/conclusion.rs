@@ -1,4 +1,7 @@
 //! The one function that ends a scope and judges its incidents, whoever owns the scope.
+//!
+//! The owner is an attempt of a test, a group, a plain test or the exit handler. It only decides where the returned
+//! incidents are printed.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,4 +1,6 @@
 //! A scope as users see it. The methods that the other crates need stay on the inner type.
+//!
+//! Even a hidden method would take precedence over a method of a user's extension trait.
 
 use std::fmt;
 

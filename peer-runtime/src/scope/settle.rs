@@ -1,5 +1,9 @@
 //! Captures the state of the nodes at the moment when a test fails. Events before the failure may have caused it; later
 //! events cannot have.
+//!
+//! When a test panics or converts an error with `?`, its thread waits until the I/O thread has read what the peers have
+//! printed, and asks the kernel which peers are exiting. This happens before the test drops anything. A later event may
+//! be a consequence of the failure, such as a server that panics because the test has closed its connection.
 
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};

@@ -114,7 +114,7 @@ impl Setup<'_> {
             Some(IpAddr::V4(ip)) => Some(self.write("peer_interface.config", launch::interface_config(ip).as_bytes())?),
             _ => None,
         };
-        // Pass the cookie in a file, because other users can read a command line.
+        // Pass the cookie in a file, because other processes can read a command line or an environment.
         self.write(".erlang.cookie", member.cookie().as_bytes())?;
         let home = variable(&self.options.env, "HOME").filter(|_| self.has_variable("HOME"));
         let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());

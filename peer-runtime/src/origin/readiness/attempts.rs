@@ -68,6 +68,8 @@ impl Attempts {
 
     /// Fails if the `ready` condition already holds although the program is not running yet. Call this before spawning
     /// the program.
+    ///
+    /// A probe or a closure cannot tell which server has answered it, so a leftover server would pass for the new one.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,

@@ -1,4 +1,7 @@
 //! Decides which processes are traced with ptrace, which finds the location of a crash.
+//!
+//! A server may close any descriptor and replace any signal handler, so code inside it cannot report a crash reliably.
+//! The verdict therefore comes from the exit status, and the location from a tracer in the origin or in the relay.
 
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
@@ -9,7 +12,8 @@ use crate::os::processes;
 use crate::process::client::request::SpawnRequest;
 
 /// Chooses the tracing mode for a new process. A node that runs the origin's own executable reports its crashes itself.
-/// By default, such a node is therefore not traced from its start, unless a relay starts it on another host.
+/// By default, such a node is therefore not traced from its start, unless a relay starts it on another host. It then
+/// boots faster, and a debugger can attach to it.
 pub(super) fn choose(request: &SpawnRequest, is_relayed: bool) -> Tracing {
     let variable = |name: &str| match request.env.iter().rfind(|(key, _)| key == name) {
         Some((_, EnvValue::Set(value))) if !value.is_empty() => Some(value.to_string_lossy().into_owned()),

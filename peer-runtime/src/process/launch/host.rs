@@ -1,4 +1,7 @@
 //! The command lines that start a relay on another host.
+//!
+//! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use their APIs. So the
+//! user's configuration, ssh agents and contexts apply as usual.
 
 use std::ffi::OsString;
 use std::path::Path;

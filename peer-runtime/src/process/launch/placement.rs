@@ -52,6 +52,9 @@ pub fn problem() -> Option<&'static str> {
 
 /// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
 /// hosts together count as one.
+///
+/// A test takes its slots before it is known where its nodes will run. So all hosts share one pool of slots, which each
+/// of these machines enlarges.
 pub fn machines() -> u32 {
     let (mut behind_ssh, mut others) = (0, 0);
     let hosts = HOSTS.as_deref().unwrap_or_default();

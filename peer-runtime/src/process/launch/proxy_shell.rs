@@ -4,6 +4,9 @@
 //! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for `ProxyJump` and
 //! `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to this executable, which adds
 //! `ControlMaster=no` to the command and then executes the user's real shell.
+//!
+//! A generated configuration file with `-F` would not work: it does not apply to `ProxyCommand ssh`, and it would
+//! replace a `-F` that the user's wrapper script passes.
 
 use std::env;
 use std::ffi::OsString;

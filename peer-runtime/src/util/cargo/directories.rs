@@ -1,4 +1,8 @@
 //! Finds the profile directory of a program, and the target directory of this run.
+//!
+//! `cargo metadata` does not know the flags of the current run, and a nextest archive runs without cargo. But both
+//! runners put the profile directory of the run into the library search path. So this module does not depend on where
+//! in that directory cargo puts a test executable.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -100,8 +104,7 @@ impl Location {
     }
 }
 
-/// The directories that cargo or nextest names in the environment. `cargo metadata` cannot replace them, because it
-/// does not know the flags of this run.
+/// The directories that cargo or nextest names in the environment.
 fn announced() -> Vec<PathBuf> {
     if path_in("CARGO_MANIFEST_DIR").is_none() {
         return Vec::new();

@@ -1,4 +1,8 @@
 //! Finds the cargo flags that select this test executable. This may run `cargo metadata`, so it is only for failures.
+//!
+//! A plain test has no macro that could record its target, so the target comes from nextest's binary id or from `cargo
+//! metadata`. The features come from cargo's private fingerprint file. Without that file, there are no flags for
+//! features.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};

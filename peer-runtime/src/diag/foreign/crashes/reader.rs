@@ -70,7 +70,8 @@ impl Reader {
             self.finish(found);
             complete = &complete[first.len()..];
         }
-        // Most output has no marker at all, and is not split into lines.
+        // Most output has no marker at all, and is not split into lines. Tests are built without optimization, so the
+        // C library's search for the markers is much faster than splitting.
         let markers = markers_in(complete);
         if self.open.is_some() || !markers.is_empty() {
             for line in lines::split(complete) {

@@ -1,5 +1,7 @@
 //! The relay, which is the remote end of a connection to a host. It spawns processes through its own keeper, and
 //! forwards their pipes. When the relay exits for any reason, its keeper kills all processes that the relay spawned.
+//!
+//! The relay exits when its standard input closes, or when the origin's heartbeats stop.
 
 use std::collections::HashMap;
 use std::ffi::OsString;

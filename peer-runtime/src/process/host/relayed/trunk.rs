@@ -1,4 +1,6 @@
 //! Multiplexes the pipes of many processes over one stream between an origin and a relay. Both sides use the same code.
+//!
+//! Each pipe of a process has its own flow-control window, so an unread console does not block the other pipes.
 
 use std::collections::HashMap;
 use std::io;

@@ -1,4 +1,7 @@
 //! Reads a release built by `mix` or `rebar3`, in the same way as the release's start script does.
+//!
+//! The node is started without that script, which would choose the node's name and start EPMD. `origin/erlang/setup`
+//! gives each node its own copies of the configuration files.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;

@@ -1,4 +1,7 @@
 //! The arguments of `docker run` and `podman run`.
+//!
+//! By default, containers stay in the engine's default network and reach each other by IP address, so no network is
+//! created that could leak.
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
