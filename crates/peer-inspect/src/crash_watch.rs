@@ -1,5 +1,8 @@
-//! Detects a crash and its source location from outside the process. Detection therefore does not depend on the
-//! process's own file descriptors or signal handlers.
+//! Detects a crash and its source location from outside the process.
+//!
+//! Code inside a server is not reliable for this, because the server may close any descriptor and replace any handler.
+//! The verdict comes from the exit status, which the keeper reports. To find the source line, a thread of the origin or
+//! of the relay traces each Rust server with `ptrace`.
 
 #[cfg(not(stacks))]
 mod none;

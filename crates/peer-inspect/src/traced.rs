@@ -1,4 +1,7 @@
 //! The implementation of the `stacks` feature.
+//!
+//! A hung node may not answer, so the origin inspects it from outside. The node has to help only if it runs on another
+//! host, or if the kernel refuses `ptrace`.
 
 mod actor;
 mod blocked;

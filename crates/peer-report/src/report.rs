@@ -1,4 +1,6 @@
 //! The result of a test or a hook, as plain data. Every report format is made from a [`Report`] alone.
+//!
+//! A report has the evidence and not the cause, so `Attempt::diagnosis` is a pure function.
 
 use std::collections::HashSet;
 use std::path::PathBuf;

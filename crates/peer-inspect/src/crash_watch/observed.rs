@@ -1,4 +1,7 @@
 //! Collects evidence of a crash from the `ptrace` stops of a traced process.
+//!
+//! A fault that the server handles costs no stack copy. The stack is copied only when the process ends, or when a check
+//! finds the handler running.
 
 use std::collections::HashMap;
 use std::os::unix::process::ExitStatusExt;

@@ -1,5 +1,8 @@
 //! Tracks a running signal handler across successive checks, to distinguish a crash from a process that routinely
 //! handles faults.
+//!
+//! Two successive faults can leave identical signal frames, so only a tracer can tell whether the handler has returned
+//! between two checks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

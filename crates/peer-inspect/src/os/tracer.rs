@@ -1,6 +1,11 @@
 //! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers.
 //!
-//! The kernel accepts ptrace requests only from the thread that attached, so each [`Session`] has its own thread.
+//! The kernel accepts ptrace requests only from the thread that attached, so each [`Session`] has its own thread. If a
+//! process is traced already, that same thread stops it when its stacks are sampled. The keeper must not be the tracer,
+//! because it would mistake the stops of traced threads for exits of its children.
+//!
+//! A healthy program must behave the same with and without a tracer, which `tests/differential/` checks. Where the
+//! tracer cannot hide its effects, it detaches. It records each possible effect as a `Difference` for the report.
 
 mod alarm;
 mod blocking;

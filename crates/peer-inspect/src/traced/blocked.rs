@@ -1,4 +1,8 @@
 //! Finds the source location of a system call in which a thread of another process is blocked.
+//!
+//! `ptrace` cannot stop a thread in a call that a seccomp filter has suspended, such as a sync on a simulated disk. So
+//! the stack is read through `/proc`, which does not give the frame pointer, and the unwinder searches for that
+//! register's value.
 
 use std::fmt;
 

@@ -2,6 +2,9 @@
 //!
 //! The status depends on which side sent data last, ignoring HTTP/2 control frames. The counters do not reveal the
 //! content of the data, so control frames are recognised by their sizes.
+//!
+//! Only the server's tasks could show for certain that it is handling a request. But reading them means parsing debug
+//! information, which a passing test must not pay for.
 
 use std::time::{Duration, Instant};
 

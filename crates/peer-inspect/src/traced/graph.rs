@@ -1,5 +1,15 @@
 //! The wait-for graph of the threads and tasks of all nodes. A wait on a TCP connection leads to the actors that own
 //! the other end.
+//!
+//! The two ends of a connection are matched by their addresses in the kernel's TCP table. The internal futures of hyper
+//! and h2 run no user code, but they are actors too, because they connect an awaited reply to a socket or a stream.
+//!
+//! Two rules prevent false deadlocks:
+//!
+//! - Memory still contains guards that have been dropped, so a resource may appear to have several holders. A cycle
+//!   counts only if all of them are stuck.
+//! - An actor that is reading from a connection does not owe a reply on it. Otherwise every idle connection would be a
+//!   cycle.
 
 use std::collections::{HashMap, HashSet};
 

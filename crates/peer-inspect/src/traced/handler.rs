@@ -1,8 +1,8 @@
 //! Proves that a thread is inside the handler of a crash signal.
 //!
-//! It is not enough that the signal is blocked, or that a signal frame is on the stack. A frame stays in memory after
-//! the handler has returned or jumped out. The handler is running only if unwinding the thread's stack reaches that
-//! frame.
+//! A blocked signal is no proof, because healthy threads also block signals. Neither is a signal frame on the stack,
+//! which stays in memory after the handler has returned or jumped out. The handler is running only if unwinding the
+//! thread's stack reaches that frame, or if the thread is on its alternate stack.
 
 use super::sample::Sample;
 use super::unwind;

@@ -1,4 +1,8 @@
 //! Finds out which lock, channel or connection a thread waits for, and which ones it holds.
+//!
+//! A lock guard leaves the address of its lock on the holder's stack, but that address is also on the stacks of waiters
+//! and of earlier holders. So the holder is found through the variables that are in scope. A holder that is found only
+//! by an address on its stack remains a guess, and the report calls it probable.
 
 use std::collections::HashSet;
 

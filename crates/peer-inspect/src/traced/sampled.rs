@@ -1,4 +1,7 @@
 //! A snapshot of several nodes. Their stacks are unwound on first use.
+//!
+//! A report uses the same moment for all nodes: the present, or the last snapshot of an unanswered request if that
+//! shows more of the request.
 
 use std::collections::HashMap;
 use std::ops::Range;

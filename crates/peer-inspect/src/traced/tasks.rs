@@ -3,6 +3,10 @@
 //! A task begins with a header that points to a vtable, and the vtable contains the task's `poll` function. The debug
 //! information for that function gives the type of the future. The future of an async function is an enum with one
 //! variant for each `await`.
+//!
+//! Tokio's own task dump is not an option, because it needs an unstable build flag and code in the server. The process
+//! keeps running while its heap is scanned. That is sufficient, because a stuck task does not change, and a task that
+//! changes within `timeouts::PROGRESS` is not stuck.
 
 mod awaits;
 mod entries;

@@ -1,5 +1,8 @@
 //! The compilation units in the debug information of one file. A report needs only a few units, so they are parsed on
 //! demand.
+//!
+//! Users build this crate without optimization, so parsing is slow. Only the units of the user's stack frames and of
+//! live tasks are parsed.
 
 use std::ops::Range;
 use std::sync::OnceLock;

@@ -1,4 +1,7 @@
 //! Shortens the parts of a report that could fill a screen: a message, and the output of the nodes.
+//!
+//! The terminal may leave out only what a bundle has, so an attempt is shortened only if its bundle was written. All
+//! other formats use the whole text.
 
 use std::collections::HashMap;
 use std::time::Duration;

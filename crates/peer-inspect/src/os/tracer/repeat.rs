@@ -4,6 +4,9 @@
 //! afterwards, but those listed in the `blocking` module fail with `EINTR` or transfer only part of their data. The
 //! tracer makes the thread repeat such a system call. A repeated system call starts its time-out again, so the tracer
 //! ends it at the original deadline.
+//!
+//! Leaving the threads that receive such signals untraced would be simpler, but would lose the crash location of every
+//! main thread.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,7 @@
 //! Detects the private names of libraries that an executable should have, but lacks.
+//!
+//! Each private name is implied by a public one. If an executable has the public name without the private one, the
+//! report says that it does not recognise the library.
 
 use peer_base::diag::libraries::{Containment, Loss, Outer, Unrecognised, h2, hyper, tokio};
 
