@@ -1,6 +1,12 @@
 //! The *host* of a shared fixture: a process of the test executable that runs the hooks of one group, and owns its peers.
 //!
-//! It closes the group after the last test. If it cannot know which test that is, it closes the group when the run ends.
+//! No test process of nextest lasts for the whole run, so the first one that needs the fixture starts the test
+//! executable again as the host. The host is used under every runner, so that a suite behaves the same under all of
+//! them. It watches the runner's process, and has its own keeper.
+//!
+//! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. The host therefore closes
+//! the group with the last test, and repeats a failure to the retry of the test that has reported it. If the host
+//! cannot know which test is the last, it closes the group when the run ends.
 
 use std::collections::HashSet;
 use std::ffi::OsString;

@@ -6,6 +6,9 @@
 //! Libtest does not tell this library whether a test passed. A panic or a returned error is therefore reported
 //! immediately, while libtest still captures the output. All other evidence waits for the exit of the process, and is
 //! kept if the run fails.
+//!
+//! Libtest prints a returned error through a function of the standard library, which `os::observe_tests` intercepts.
+//! Where that is impossible, the peers' output goes into libtest's capture as it arrives (`report/forwarded.rs`).
 
 pub(super) mod ended;
 mod evidence;

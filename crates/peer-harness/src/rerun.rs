@@ -1,4 +1,6 @@
 //! Builds the shell command that reruns one test of this executable with the current test runner.
+//!
+//! The command is derived after the failure, because a plain test has no macro that could record its target.
 
 use std::env;
 

@@ -1,5 +1,7 @@
 //! Handles SIGTERM under stock libtest: lets the running tests write their reports, and then terminates the process
 //! with that signal.
+//!
+//! If a test installs its own handler, that handler takes precedence.
 
 use std::io::Read;
 use std::os::unix::net::UnixStream;

@@ -1,4 +1,7 @@
 //! Copies the logs and the data of nodes when an attempt fails, before cleanup changes them.
+//!
+//! End hooks or SIGTERM could change the files. So `run` has them copied at once, although `report` writes the bundle
+//! only later.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;

@@ -2,6 +2,9 @@
 //!
 //! A synchronous body is wrapped in a future, like any other body. On its first poll, the future signals [`drive`] to
 //! leave the runtime. `drive` then polls the future again, outside the runtime.
+//!
+//! The init hooks, the start of the nodes and the body of an attempt thus stay one future on one thread. So time
+//! limits, stack reports and abandoned threads need no separate code for synchronous tests.
 
 use std::cell::Cell;
 use std::future::{Future, poll_fn};

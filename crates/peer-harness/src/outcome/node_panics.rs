@@ -1,5 +1,7 @@
 //! Collects the panics in the nodes of a failed test. There are two sources: the panics that the nodes have printed or
 //! logged, and the lists that the nodes return on request.
+//!
+//! The output alone is not enough, because a server's own panic hook may print nothing.
 
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;

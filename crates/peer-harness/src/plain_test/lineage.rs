@@ -3,6 +3,11 @@
 //! Libtest starts each test's thread from the main thread. Such a thread is a *founder*, and may never call this library
 //! itself: a time-out attribute runs the whole body on another thread. So the threads that descend from a founder share
 //! one record, in which any of them can begin the test.
+//!
+//! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test starts may later work
+//! for another test, and nothing shows for which. So a thread that was started inside the initializer of a static, or
+//! that outlives its test, uses the root scope. What any other thread takes while other tests run is a *loan*
+//! (`scope/loans.rs` in `peer-runtime`).
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;

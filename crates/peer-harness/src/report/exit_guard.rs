@@ -1,4 +1,7 @@
 //! Fails the run if a test calls `std::process::exit`. Otherwise the test would choose the exit status of the run.
+//!
+//! The guard names that test and prints the failures so far, but makes no further effort to recover. A test process
+//! that a signal kills outright prints no report.
 
 use std::ffi::{c_int, c_void};
 use std::sync::atomic::{AtomicI32, AtomicU32, Ordering};

@@ -1,5 +1,8 @@
 //! Ends a run early. The first interrupt cancels the run and gives cleanup a grace period. The second interrupt kills
 //! the process.
+//!
+//! Test bodies are abandoned at once, so the whole grace period is left for cleanup. After a second interrupt, the
+//! keeper ends all descendants of the process.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,6 @@
 //! Opens a group by running its init hook, and closes it by running its end hook.
+//!
+//! This is the only place that does so. It serves the scheduler, stock libtest and the host of a shared fixture.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

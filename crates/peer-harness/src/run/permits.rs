@@ -3,7 +3,8 @@
 //!
 //! Runs cannot deadlock, because no test or group waits for shared slots while it already holds some. To ensure this, a
 //! group with a `weight` reserves the slots for itself and for all its contents in one step. Nested tests and groups
-//! acquire their slots only from that reservation.
+//! acquire their slots only from that reservation, even if other slots are free. Few suites would gain from using the
+//! free slots, and the scheduler would be more complex.
 
 use std::sync::Arc;
 

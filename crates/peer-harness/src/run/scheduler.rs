@@ -1,5 +1,9 @@
 //! Walks through the tree of groups and tests. Starts each test when enough slots are free, and runs the hooks around
 //! the tests.
+//!
+//! One thread walks the tree, in source order unless it is shuffled. Tests start in that order, so small tests cannot
+//! starve a test with many nodes. Tests that follow a group wait for that group. In a sequence, the walk waits for each
+//! test before it starts the next.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -483,7 +483,7 @@ pub(super) fn panicked(payload: Box<dyn Any + Send>) -> Problem {
     };
     let message = panic::message(&*payload);
     if !payload.is::<&str>() && !payload.is::<String>() {
-        // The payload has a user's type. Dropping it could panic again, so it is leaked.
+        // The payload has a user's type. Dropping it could panic again where no test can be blamed, so it is leaked.
         std::mem::forget(payload);
     }
     let number = scope::existing().and_then(|scope| scope.panics().find(&message));
