@@ -1,5 +1,7 @@
 //! Records the faults that the nemesis injects during an attempt. To shrink a failing fault schedule, reruns the test
 //! with each candidate schedule.
+//!
+//! A candidate needs fresh nodes, so the whole attempt is repeated. It receives the candidate in its `Trial`.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::{Arc, OnceLock};

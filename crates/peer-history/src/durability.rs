@@ -2,6 +2,11 @@
 //!
 //! An element is *certain* from the moment at which its add was acknowledged, or a read returned it. A read that counts
 //! must contain each element that was certain when that read began.
+//!
+//! Not every read counts, because a stale read is legal in an eventually consistent store, and a history does not know
+//! which replica answered. So the test marks the reads that must be complete with `History::finally`, and a saved
+//! history keeps that mark. The last read also counts, with those that overlap it, if it began after all acknowledged
+//! adds. If the last read of some client does not count and is incomplete, that only raises a caveat.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt::Debug;

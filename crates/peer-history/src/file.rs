@@ -2,6 +2,8 @@
 //!
 //! Version 1 has the list of operations. Version 2 has that list and the options of the check, and can mark operations as
 //! final. A history is saved in the first version that can express it.
+//!
+//! The format is not JSON, because serde-json-core cannot deserialize every type of a user.
 
 use std::io::{Error, ErrorKind, Result};
 

@@ -4,6 +4,10 @@
 //! Observations", 2020). Each appended value is unique, so a read reveals who wrote the list, and in which order.
 //! `versions` derives that order, `reads` finds the anomalies of single reads, `dependencies` lists which transaction
 //! must come before which, and `cycles` finds dependencies that contradict each other.
+//!
+//! No established crate checks such histories. The checker infers dependencies, and never searches for an order. So the
+//! order of appends that no read returned stays unknown: deciding it under snapshot isolation needs a search. The final
+//! phase of a history reads all those appends.
 
 mod anomaly;
 #[cfg(test)]

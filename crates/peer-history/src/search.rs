@@ -3,6 +3,9 @@
 //! The search is depth first, and remembers dead ends. An operation without a reply may take effect at any later time,
 //! so such operations would make the search exponential. The search therefore tries them last, and only where they
 //! affect the state.
+//!
+//! Faults leave many operations without a reply, which is why `peer` has its own checker. The built-in checkers also
+//! merge all states that no reply can distinguish. `tests/porcupine` compares the verdicts with those of porcupine-rs.
 
 use std::collections::{BTreeSet, HashMap};
 use std::rc::Rc;

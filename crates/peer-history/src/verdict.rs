@@ -154,7 +154,7 @@ fn vacuous<C: Checker>(all: &[Op<C>]) -> Option<String> {
         .or_else(|| unchanged::<C>(all))
 }
 
-/// Returns an explanation if no change was acknowledged. A system that stores nothing gives the same replies.
+/// Returns an explanation if no change was acknowledged. Such a history is vacuous: even an empty store would pass.
 fn unchanged<C: Checker>(all: &[Op<C>]) -> Option<String> {
     if all.iter().any(|operation| operation.is_ok() && C::changes(&operation.input, operation.output())) {
         return None;

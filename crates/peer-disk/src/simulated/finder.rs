@@ -2,7 +2,8 @@
 //! expensive, and then builds an index. Small directories need no index, and the kernel limits their number.
 //!
 //! The index can lag behind, because the kernel reports a name only after other threads can see it. So by default it
-//! serves only the search for hard links, which compares its result with the inode's link count.
+//! serves only the search for hard links, which compares its result with the inode's link count. A missed name would
+//! blame the server for lost data, so a sync of a directory relies on the index only with `incremental_syncs`.
 
 use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};

@@ -1,5 +1,5 @@
 //! The image of a disk: the file names and contents that survive a power loss. If it is uncertain whether data was
-//! synced, the data is treated as synced.
+//! synced, the data is treated as synced, because a real disk may keep any unsynced write.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::Metadata;

@@ -4,6 +4,10 @@
 //! file from that cache now and then, and afterwards reads only the pages that have come back. Dirty flags could not
 //! tell this, because the kernel clears them whenever it writes pages back. At any sign that something else has emptied
 //! the cache, the mirror reads the whole file. But it misses an eviction of only a part of the file.
+//!
+//! `cachestat` reports the pages that are cached, and those that the kernel has reclaimed since. The filter reports the
+//! calls that bypass the cache or punch holes, and counters and witness pages reveal most other evictions. A missed
+//! eviction would blame the server for lost data, so `incremental_syncs` is not the default.
 
 use std::fs::File;
 use std::io;

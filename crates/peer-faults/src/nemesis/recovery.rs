@@ -1,4 +1,6 @@
 //! Waits for the cluster to recover from faults: for its clients to succeed, and for its roles to have a node.
+//!
+//! Clients must make progress only while no fault is in effect, because a fault may itself be what stops them.
 
 use std::cell::Cell;
 use std::pin::Pin;

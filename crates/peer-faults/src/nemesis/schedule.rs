@@ -1,4 +1,7 @@
 //! A schedule: which fault hits which nodes, when, and for how long. Its `Display` is the format of its file.
+//!
+//! A schedule specifies the gaps between faults, not wall-clock times, because the duration of restarts and elections
+//! varies. So a slow machine injects the same faults, into a cluster that has recovered.
 
 use std::fmt;
 use std::time::Duration;

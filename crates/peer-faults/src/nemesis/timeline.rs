@@ -2,6 +2,8 @@
 //!
 //! An *episode* is a stretch of time in which at least one fault is in effect. Without overlaps, each fault is an
 //! episode of its own.
+//!
+//! The faults of all lanes are merged into this one order, so that a replay keeps their overlaps.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

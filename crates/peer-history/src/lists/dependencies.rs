@@ -1,7 +1,8 @@
 //! Lists which transaction must come before which, and why.
 //!
-//! Some groups of transactions all come before other groups. Those dependencies go through a *junction*, so that the
-//! number of edges stays proportional to the number of steps.
+//! Some groups of transactions all come before other groups: many readers can precede many writers, and real time
+//! orders almost all pairs. Those dependencies go through a *junction*, so that the number of edges stays proportional
+//! to the number of steps.
 
 use super::transaction::Isolation;
 use super::versions::{Append, List, Versions};

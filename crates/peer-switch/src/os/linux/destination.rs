@@ -1,5 +1,7 @@
 //! Finds the IPv4 address among the arguments of a system call, whose pointers may be invalid.
 //!
+//! The kernel validates each pointer before a wrapper reads it, so an invalid pointer still results in `EFAULT`.
+//!
 //! Nothing here allocates or takes a lock, because the system call may come from a signal handler.
 
 use std::ffi::c_long;

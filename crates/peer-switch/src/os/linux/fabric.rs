@@ -1,5 +1,12 @@
 //! The namespaces of a test network, one for each simulated host. A veth pair, called a *cable*, connects each
 //! namespace to this process, which acts as the network's switch.
+//!
+//! The switch creates a user namespace, and the other namespaces inside it. It forwards every frame itself, so a
+//! network needs neither `tc`, `nft` nor netem. Only the switch and the peers keep the namespaces alive, so nothing has
+//! to be removed after they exit.
+//!
+//! The switch forwards by IP address and the hosts use no ARP, because all namespaces share one ARP table of only 1,024
+//! entries.
 
 use std::collections::BTreeMap;
 use std::ffi::c_int;

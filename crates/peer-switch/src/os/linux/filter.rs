@@ -4,6 +4,13 @@
 //! A signal cancels a suspended call until that thread has received it, and before Linux 5.19 until it has answered. The
 //! call then fails with `EINTR` unless the handler has `SA_RESTART`. So the wrappers, which move their sockets
 //! themselves, make their calls [`exempt`] from the filter.
+//!
+//! Child processes have no wrappers. Tracing them would protect their calls, but would lock out debuggers and
+//! sanitizers.
+//!
+//! One listener serves all networks. Only the harness's worker threads install the filter, after the I/O thread has
+//! started, so libtest's threads, the keeper and the nodes never have it. It is not applied to the threads that already
+//! exist, because plain tests could then no longer use `sudo`.
 
 use std::cell::Cell;
 use std::io;

@@ -1,6 +1,11 @@
 //! Moves a socket into a test network when it first uses an address of that network.
 //!
-//! The address alone determines the network, so any number of tests can share a thread.
+//! Each network has its own subnet, and the address alone determines the network. So any number of tests can share a
+//! thread. The more obvious ways to let a test's own clients reach the nodes all fail:
+//!
+//! - A single thread cannot enter a user namespace.
+//! - A test that ran in a child process would lose its fixtures.
+//! - Assigning all sockets of a test's threads to its network would break a global pool that the test happens to start.
 //!
 //! Socket calls are intercepted in two ways. The `wrappers` module overrides the C library's functions for all threads
 //! of this process. The `filter` module covers the child processes and the direct system calls of a test's threads.

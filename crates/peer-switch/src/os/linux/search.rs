@@ -2,6 +2,9 @@
 //!
 //! The kernel offers no lookup from a socket to either, and examining a descriptor takes a system call. So a search
 //! first narrows down the candidates.
+//!
+//! Recording duplicates and registrations as they are made would need a filter on `dup` and `epoll_ctl`, which signals
+//! could then interrupt.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::RawFd;
