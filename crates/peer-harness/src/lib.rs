@@ -2,7 +2,7 @@
 //!
 //! Use this crate only through the `peer` crate, because this crate's interface changes without notice.
 //!
-//! The core modules are layered in this order: `declare`, `outcome`, `event`, `plan`, `run`. None of them imports a
+//! The core modules are layered in this order: `declare`, `plan`, `outcome`, `event`, `run`. None of them imports a
 //! later one. `report` turns events into text. `cli` and `single` connect `run` with `report`. `plain_test` supports the
 //! tests that libtest runs itself, and `ending` cleans up at process exit.
 
