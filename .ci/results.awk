@@ -1,4 +1,4 @@
-# Reads the output of `cargo test`, and fails if a target below tests/ ran no test, or if a test was skipped.
+# Reads the output of `cargo test`, and fails if a target below tests/ or examples/tests/ ran no test, or if a test was skipped.
 # The variable `may_skip` names the targets that may skip tests, separated by spaces.
 
 function refuse(problem) {
@@ -7,7 +7,7 @@ function refuse(problem) {
 }
 
 function close_target() {
-    if (target ~ /^tests\// && passed == 0) refuse("no test ran in " target)
+    if (target ~ /^(examples\/)?tests\// && passed == 0) refuse("no test ran in " target)
     passed = 0
 }
 

@@ -42,7 +42,7 @@ async fn adds_up(nodes: peer::Nodes) -> peer::Result {
     Ok(())
 }"
 # The setting that the book recommends.
-profile=$(awk '/^\[profile.dev.package\]/ { code = 1 } /^```/ { code = 0 } code' "$root/docs/src/getting-started.md")
+profile=$(awk '/^\[profile.dev.package\]/ { code = 1 } /^```/ { code = 0 } code' "$root/docs/src/settings.md")
 
 scratch floor "" "$plain"
 scratch peer-node "peer-node.path = '$root/peer-node'" "#[peer_node::remote] $plain"

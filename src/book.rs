@@ -11,17 +11,10 @@ macro_rules! pages {
 
 pages! {
     getting_started: "getting-started.md"
-    calls: "calls.md"
-    crashes: "crashes.md"
+    failure: "failure.md"
     programs: "programs.md"
-    reading: "reading.md"
     groups: "groups.md"
-    everywhere: "everywhere.md"
-    faults: "faults.md"
     hosts: "hosts.md"
-    reports: "reports.md"
-    otp: "otp.md"
-    command: "command.md"
 }
 
 #[cfg(feature = "erlang")]
@@ -32,12 +25,9 @@ pages! {
 
 #[cfg(feature = "faults")]
 pages! {
-    disks: "disks.md"
-    exploration: "exploration.md"
     histories: "histories.md"
     logs: "logs.md"
     nemesis: "nemesis.md"
-    network: "network.md"
     transactions: "transactions.md"
 }
 

@@ -23,72 +23,44 @@
 //! # fn main() {}
 //! ```
 //!
-#![doc = include_str!("../docs/src/glossary.md")]
+//! # The ten items that most tests need
 //!
-//! # Calls
-//! By default, a node is a new process that runs the same executable as its origin. It needs no setup code, because it
-//! starts serving calls before `main` would run. [`Peer::call`] is type-checked, and needs a node of the same build.
-//!
-//! The option [`exec`](StartOptions::exec) starts another executable as a node. That executable depends on the
-//! crate `peer-node`, and its `main` begins with `peer_node::enter()`. [`Peer::apply`] calls its functions by name.
-//!
-//! # Other programs
-//! The option [`program`](StartOptions::program) starts any other program as a peer. Such a peer has no remote
-//! functions. Like a node, it is linked to its scope and has a name, a console, a state and an exit status. A [`Ready`]
-//! condition defines when the peer has finished starting.
-//!
-//! # Output, input and signals
-//! These operations work for nodes and for other programs:
-//!
-//! | to | call |
+//! | to | use |
 //! |---|---|
-//! | read its output | [`Peer::output`], [`Peer::next_line`], [`Peer::wait_for_line`] |
-//! | find out how it ended | [`Peer::gone`], then [`Peer::exit_status`] |
-//! | write to its standard input | [`Input::Fed`], [`Peer::input`], [`Peer::end_input`] |
-//! | send it a signal | [`Peer::signal`], [`Shutdown::Signal`] |
-//! | copy files into its own directory | [`StartOptions::files`] |
-//! | start it on another host | [`StartOptions::on`] |
-//! | start an older release of it | [`StartOptions::release`] |
-//! | separate standard error from standard output, for programs only | [`StartOptions::separate_stderr`] |
+//! | write a test, with nodes and a time limit | [`#[peer_test]`](peer_test) |
+//! | start one more node, your own server or any program | [`ct_peer!`] |
+//! | give it arguments, files or a host | [`StartOptions`] |
+//! | wait until it has started | [`Ready`] |
+//! | call it, read its output, kill or restart it, or [expect its end](Peer::gone) | [`Peer`] |
+//! | write a function that runs in a node | [`#[remote]`](remote) |
+//! | get a port that no other test gets | [`free_port`] |
+//! | get a directory for the test | [`priv_dir`] |
+//! | wait for a condition | [`eventually`] |
+//! | share servers between tests | [`#[init_per_suite]`](init_per_suite) |
 //!
-//! # Runtime
+//! The [`prelude`] has all ten. The search also finds items by their names in OTP and in `std::process`, such as
+//! `get_state`, `Child` or `try_wait`.
+//!
 //! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that
-//! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in plain `#[test]` functions.
+//! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in a plain `#[test]`.
 //!
-//! A node runs sync functions on its own threads, and async functions on its own tokio runtime. That runtime starts
-//! with the first async call.
-//!
-//! # Directories and ports
-//! [`priv_dir`] returns a directory for the test. It is removed when the test passes, and kept when the test fails.
-//! With [`own_dir`](StartOptions::own_dir), each peer runs in a directory of its own below it. [`free_port`] leases a
-//! port that no other test, node or run on this machine gets.
-//!
-//! # Barriers
-//! A [`barrier`](fn@barrier) makes the nodes of a test and the test itself wait until all of them have arrived. The
-//! wait fails at once if a participant goes down. After a time-out, the error names the missing participants and shows
-//! what they are doing.
-//!
-//! # Tests that run in all nodes
-//! The body of a [`#[peer_test(nodes = 3, everywhere)]`](peer_test) runs in each node at the same time. The test
-//! function receives a [`Rank`], which identifies the node that it runs in.
-//!
-//! # Features
+//! # Faults, hosts and Erlang
 //! The documentation of an item names the feature that it needs.
 //!
-//! | feature | adds |
-//! |---|---|
-//! | `test` | `#[peer_test]`, groups and hooks, under stock libtest and nextest |
-//! | `harness` (default) | the parallel harness [`main!`]; includes `test` |
-//! | `stacks` (default) | the source line at which a node hangs or crashes; includes `harness` |
-//! | `junit` | the flag `--junit PATH` of [`main!`]; includes `harness` |
-//! | `faults` | network faults, power loss, crash-state exploration, the nemesis and checked histories; includes `test` |
-//! | `hosts` | nodes on other hosts, with the option [`on`](StartOptions::on) |
-//! | `erlang` | Erlang and Elixir nodes, and Rust nodes that Erlang starts |
-//! | `node` | nothing; with `default-features = false`, it marks the dependency of a server. Prefer the crate `peer-node` |
+//! | to | use | feature |
+//! |---|---|---|
+//! | partition the network | `Net` | `faults` |
+//! | cut the power, or fail syncs | `Disk` | `faults` |
+//! | crash a store at every sync | the module `exploration` | `faults` |
+//! | inject random faults, and check what clients saw | the modules `nemesis` and `history` | `faults` |
+//! | run nodes over ssh or in containers | [`Host`] | `hosts` |
+//! | start Erlang and Elixir nodes | the module `erlang` | `erlang` |
 //!
-//! # Limits
-//! Only Linux has all features. If a peer itself starts containers, remote processes or processes of other users, those can
-//! survive the test. The README links to the details.
+//! # The book
+//! The book in the folder `docs/src` of the repository has a tutorial, a page for each task, and all features,
+//! variables and limits. It calls a process that a test has started a *peer*. A peer that takes calls is a *node*, and any
+//! other one is a *program*. The process that starts peers is their *origin*. A *scope* is what a test or a group owns,
+//! and a *linked* peer ends with its scope.
 
 #![cfg_attr(not(feature = "harness"), allow(rustdoc::broken_intra_doc_links, reason = "some links need `harness`"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
@@ -174,17 +146,19 @@ pub mod prelude {
 /// # async fn start() -> peer::Result {
 /// let plain = ct_peer!().await?;
 /// let tuned = ct_peer!(["--shard", "3"]).await?;
-/// let custom = ct_peer!({ name: "other", connection: Connection::Tcp(0), peer_down: PeerDown::Crash }).await?;
+/// let shell = ct_peer!({ program: ("sh", ["-c", "echo up; exec sleep 60"]), ready: Ready::Line("up") }).await?;
 /// # Ok(())
 /// # }
 /// ```
 ///
 /// `ct_peer!([..])` passes command line arguments. `ct_peer!({ key: value })` calls the method `key` of
-/// [`StartOptions`] for each pair. Any other expression is converted into `StartOptions`.
+/// [`StartOptions`] for each pair. Any other expression, such as a `std::process::Command`, is converted into
+/// `StartOptions`.
 ///
 /// In a test, `ct_peer!(options, release)` also sets the option [`release`](StartOptions::release). For example,
 /// `ct_peer!({ erlang: Erlang::new() }, "27")` starts a node of OTP 27. If that OTP release is not installed, the test
 /// is skipped.
+#[doc(alias = "?CT_PEER", alias = "spawn")]
 #[macro_export]
 macro_rules! ct_peer {
     ($($options:tt)*) => { $crate::__ct_peer!($crate $($options)*) };
@@ -201,6 +175,7 @@ macro_rules! ct_peer {
 /// # let _ = (mine, other);
 /// # }
 /// ```
+#[doc(alias = "?CT_PEER_NAME")]
 #[macro_export]
 macro_rules! ct_peer_name {
     ($($case:tt)*) => { $crate::__ct_peer_name!($crate $($case)*) };

@@ -161,17 +161,17 @@ async fn no_process_of_postgres_is_left_however_busy_it_is() -> peer::Result {
 
 /// The probe of the book's recipe.
 const PROBE: &str =
-    r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' postmaster.pid); true"#;
+    r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' data/postmaster.pid); true"#;
 
 /// The options of the book's recipe.
 fn recipe(data: &Path, port: &str) -> StartOptions {
-    says(include_str!("../../docs/src/programs.md"), &[PROBE, "dynamic_shared_memory_type=mmap", "Signal::Int"]);
+    says(include_str!("../../docs/src/shared.md"), &[PROBE, "dynamic_shared_memory_type=mmap", "Signal::Int"]);
     let programs = installed("pg_isready", PACKAGE);
     StartOptions::new()
         .program(as_user("postgres"))
-        .args(["-D", ".", "-p", port, "-h", "127.0.0.1", "-k", "", "-c", "dynamic_shared_memory_type=mmap"])
+        .args(["-D", "data", "-p", port, "-h", "127.0.0.1", "-k", "", "-c", "dynamic_shared_memory_type=mmap"])
         .env([("PATH", format!("{}:{}", programs.parent().unwrap().display(), variable("PATH")))])
-        .current_dir(data)
+        .current_dir(data.parent().unwrap())
         .ready(Ready::Probe(("sh", ["-c", PROBE, port])))
         .shutdown(Shutdown::Signal(Signal::Int, DEADLINE))
         .wait_boot(WaitBoot::For(peer::UNLIMITED))

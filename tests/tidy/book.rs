@@ -51,14 +51,12 @@ pub(crate) fn forgotten_pages() -> Violations {
     violations
 }
 
-/// Finds Rust code that no test compiles. The pages of the book are doc tests. Code that is marked as `ignore` must be
-/// in an example, and that of the README in a page. Hidden lines are refused: GitHub shows them.
+/// Finds Rust code that no test compiles. The pages that `src/book.rs` lists are doc tests. Code that is marked as
+/// `ignore` must be in an example, and that of the README in a page. Hidden lines are refused: GitHub shows them.
 pub(crate) fn code_without_a_test() -> Violations {
     let mut violations = Violations::default();
-    // The second folder has an example whose dependency the workspace does not build.
-    let is_example =
-        |path: &str| ["examples/", "tests/consumers/jammdb-crashes/"].iter().any(|it| path.starts_with(it));
-    let examples = files("rs").into_iter().filter(|file| is_example(&file.path));
+    let doc_tests = Source::read("src/book.rs").expect("the book has doc tests").text;
+    let examples = files("rs").into_iter().filter(|file| file.path.starts_with("examples/"));
     let examples: String = examples.map(|file| trimmed(&file.text)).collect();
     let mut pages = files("md");
     pages.retain(|page| page.path.starts_with(PAGES));
@@ -77,6 +75,12 @@ pub(crate) fn code_without_a_test() -> Violations {
             }
             if language.contains("ignore") && !examples.contains(&trimmed(code)) {
                 add("no example has this code", "take it from one, as it is there");
+            }
+            if let Some(name) = page.path.strip_prefix(PAGES)
+                && !language.contains("ignore")
+                && !doc_tests.contains(&format!("\"{name}\""))
+            {
+                add("no doc test compiles this code", "add the page to src/book.rs");
             }
         }
     }

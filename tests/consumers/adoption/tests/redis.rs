@@ -1,4 +1,4 @@
-//! The redis cluster of the book.
+//! A redis cluster under `peer::main!()`, in a crate without a tokio of its own.
 
 use peer::prelude::*;
 
