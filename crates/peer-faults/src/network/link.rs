@@ -36,8 +36,8 @@ impl Link {
         Self { operation, sides, rule: Rule { effect, ..Rule::default() } }
     }
 
-    /// Affects only frames from the first side to the second. TCP needs both directions, so even a one-way cut stalls a
-    /// TCP connection.
+    /// Affects only frames from the first side to the second. A one-way cut stalls a TCP connection in both directions,
+    /// because it also drops the acknowledgements. UDP still flows the other way.
     pub fn one_way(mut self) -> Self {
         self.rule.is_one_way = true;
         self

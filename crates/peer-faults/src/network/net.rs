@@ -40,6 +40,109 @@ use crate::switched::session::NetworkSession;
 /// }
 /// # fn main() {}
 /// ```
+///
+/// # Addresses
+///
+/// Every peer that the test starts joins its network, unless it has the start option `network: None`. Faults apply to
+/// TCP and UDP, including broadcast and multicast. `Ready::Tcp`, `Ready::Http` and `Ready::Probe` check from inside the
+/// node's namespace, so no fault affects them.
+///
+/// Faults never affect Unix sockets. The test reaches a node's Unix socket if it has a path. An abstract Unix socket is
+/// reachable only for the peers at the same address.
+///
+/// Peers do not inherit `http_proxy`, `https_proxy` and `all_proxy`. They do not use the machine's nscd, not even for
+/// user names.
+///
+/// # Half-open connections
+///
+/// After `kill` or `power_off`, the kernel closes the node's sockets, and the other ends notice at once. A machine that
+/// loses power sends nothing, so a client without a time-out hangs. To test that, cut the node off first:
+///
+/// ```no_run
+/// async fn lose_power_silently(nodes: peer::Nodes, net: peer::Net) -> peer::Result {
+///     net.isolate(&nodes[0]).await?;
+///     net.cut(net.client(), &nodes[0]).await?;
+///     nodes[0].power_off().await?; // or `kill`, without `disks`
+///
+///     // The connections to the node are open and silent. Check here that your clients time out.
+///
+///     net.reset(&nodes[0], &nodes).await?;
+///     net.reset(&nodes[0], net.client()).await?;
+///     net.heal().await?;
+///     nodes[0].restart().await?;
+///     Ok(())
+/// }
+/// ```
+///
+/// The resets stand for the rebooted machine, which no longer knows the connections. Unlike that machine, they also
+/// reach a client that sends nothing. Reset before you heal, or the other ends may see an orderly close.
+///
+/// # Groups
+///
+/// With `#[peer_group(network)]` or `peer::main!(network)`, the tests join the network in which the `init` hook has
+/// started its nodes. Hooks and tests can take a `Net`. The faults of the `init` hook last until the group ends. The
+/// end of a test heals the faults of that test, and then stops its nodes. Add `sequence` if tests cut shared nodes.
+///
+/// A test with its own argument `network` gets a separate network. In that test, and on a thread that belongs to no
+/// test, a fault that is injected through the group's `Net` lasts until the group ends. Heal it with its [`NetFault`].
+///
+/// # Clients in the test
+///
+/// A socket of the test moves into the network when it first connects, binds or sends to an address there, such as one
+/// that the cluster advertises. Its duplicates and its epoll registrations move with it. All other sockets stay on your
+/// machine. So tests with and without networks can share a runtime, or a TCP client with a pool. They cannot share a
+/// UDP socket: it stays in its first network, and no longer reaches your machine.
+///
+/// This works on every thread of the test process, because the feature `faults` defines the symbols `connect`, `bind`,
+/// `sendto`, `sendmsg` and `sendmmsg`. Invalid arguments result in the C library's errors. With an address outside the
+/// networks, these functions are safe in a signal handler and after `fork`. On a thread with a seccomp filter, they are
+/// not cancellation points for `pthread_cancel`. If the executable defines one of these symbols itself, its own
+/// function runs, and counts as a direct system call.
+///
+/// For child processes and direct system calls, the test's thread gets a seccomp filter, which the threads and
+/// processes that it starts inherit. A thread that is older than the network has no filter, for example a worker of a
+/// shared runtime or of `#[tokio::main]`.
+///
+/// ## Signals
+///
+/// Signals have their usual effect on the calls that the test process makes through those five functions, unless a
+/// preloaded library also overrides them.
+///
+/// In a child process, and for a direct system call, a signal can cancel the call while the filter holds it, whatever
+/// its address. Linux has no way to prevent that, and before version 5.19 it happens more often. If the handler has
+/// `SA_RESTART`, as those of Go and tokio do, the kernel repeats the call. Otherwise the call fails with `EINTR` before
+/// it has begun. Python then takes a `connect` for successful, and the first `send` fails with `EPIPE`. Set
+/// `SA_RESTART`, in Python with `signal.siginterrupt(number, False)`, or start the client as a `program`, which has no
+/// such filter.
+///
+/// ## Clients that cannot join
+///
+/// Start these clients as a `program`, or let them use [`forward`](Self::forward) for TCP:
+///
+/// | client | result |
+/// |---|---|
+/// | a socket that is bound to an address of your machine, or is in another network | `ENETUNREACH` |
+/// | a forked child, before `exec`, of a thread without the filter | `ENETUNREACH` |
+/// | a child that has cleared `PR_SET_DUMPABLE`, if the test lacks `CAP_SYS_PTRACE` | `EPERM` for a node's address |
+/// | another process that the test may not trace | `EPERM`, also for other addresses |
+/// | a client on io_uring, or a 32-bit program | uses your machine's routes |
+/// | a child process or a direct system call of a thread without the filter | uses your machine's routes |
+///
+/// Do not give a node's address to a client that uses your machine's routes.
+///
+/// The test may not trace, for example, a fork of a child that has cleared `PR_SET_DUMPABLE`, a daemon under Yama, or
+/// another user's process in a container. `peer` cannot read the addresses that such a process uses. So while a network
+/// exists, it refuses each address that has the usual size of an IP address (16, 28 or 128 bytes), and each `sendmsg`
+/// and `sendmmsg`.
+///
+/// # Reports
+///
+/// The report of a failed test counts the frames of each link. `dropped` counts those that a fault has dropped, and
+/// `overload` those for which the switch had no room. The switch holds 32 MiB of delayed frames, and for each sender as
+/// much as `net.core.rmem_max` allows, up to 4 MiB.
+///
+/// The report calls a node by its label, or else by its host name, such as `n2`. `network.txt` in the bundle has only
+/// host names. `network.pcapng` has the first 256 bytes of the last 10,000 packets.
 #[derive(Clone)]
 pub struct Net {
     scope: Scope,
@@ -112,6 +215,8 @@ impl Net {
     /// Returns the endpoint of the test itself. A fault affects the test's traffic only if the fault names this
     /// endpoint.
     ///
+    /// To accept connections from nodes, listen at this endpoint. A listener on `0.0.0.0` stays outside the network.
+    ///
     /// ```no_run
     /// # use peer::prelude::*;
     /// # async fn test(nodes: Nodes, net: peer::Net) -> peer::Result {
@@ -124,7 +229,8 @@ impl Net {
     }
 
     /// Returns the random seed for losses, duplicates and jitter. It is `PEER_SEED` if that is set, and otherwise
-    /// chosen at random. A failure report shows the seed.
+    /// chosen at random. A failure report shows the seed. It repeats the random choices of each link, but not the
+    /// timing of the nodes.
     pub fn seed(&self) -> u64 {
         self.session.seed()
     }
@@ -207,8 +313,8 @@ impl Net {
     /// Forwards a loopback port of this machine to a TCP port of `node`, until the test ends. Returns the loopback
     /// address.
     ///
-    /// Use it for clients outside the test, such as a browser. Connecting to the returned address succeeds even if the
-    /// node's port is closed or cut off.
+    /// Use it for clients outside the network, such as a browser or a peer with `network: None`. Connecting to the
+    /// returned address succeeds even if the node's port is closed or cut off.
     ///
     /// ```no_run
     /// # use peer::prelude::*;

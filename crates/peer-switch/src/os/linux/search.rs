@@ -5,6 +5,14 @@
 //!
 //! Recording duplicates and registrations as they are made would need a filter on `dup` and `epoll_ctl`, which signals
 //! could then interrupt.
+//!
+//! A move in the test process polls all of its descriptors, and each move searches the epoll registrations of its
+//! process. With 10,000 of either, a `connect` takes milliseconds. If another thread closes a duplicate during a move,
+//! the move could hit a descriptor that has just reused the number.
+//!
+//! A child with more than 256 descriptors is searched in full only each time that its descriptor table grows. In
+//! between, a move misses a duplicate, or a new epoll instance, whose number is above 63 and more than 64 away from
+//! that of the socket.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::RawFd;
