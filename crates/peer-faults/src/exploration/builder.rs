@@ -72,6 +72,65 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 /// }
 /// # fn main() {}
 /// ```
+///
+/// # The workload
+///
+/// The *crash points* are the moment just before each sync completes, and the end of the workload, when the node is
+/// killed.
+///
+/// - Only [acknowledged](Acks::record) writes count. A value that was merely read is not durable.
+/// - Syncs before [`run`](Self::run) are not explored, but what was not synced before it can be lost.
+/// - The workload may restart the node, which explores the syncs of its start and its recovery. It may also inject
+///   faults of the [`Disk`](peer_runtime::Disk).
+/// - Each sync takes at least 2 ms, so that other threads can write and acknowledge meanwhile.
+///   [`delay_syncs`](peer_runtime::Disk::delay_syncs) widens that window.
+/// - If several threads write to one file, as in a group commit, set
+///   [`fillable`](peer_runtime::StartOptions::fillable). Without it, a write just after the start of a sync can count
+///   as synced.
+/// - Give the store a relative path. The test's own `priv_dir()` is outside the node's directory, and a file that
+///   changes there only causes a warning.
+///
+/// # The crash states
+///
+/// The states follow the rules of a [torn power loss](peer_runtime::Disk::tear). For each crash point, the exploration
+/// chooses the state that lost everything, the one that lost nothing, and those that lost all names, all lengths or all
+/// pages. The rest are losses of a single change, and seeded tears. Every crash point gets one state before any gets a
+/// second, so a short [`budget`](Self::budget) still spans the workload.
+///
+/// A crash point compares the synced and the newest version of each file. It misses the versions between them, except a
+/// truncation to length 0. A sync cannot be recorded, and counts as skipped, if writes with `O_SYNC` never pause during
+/// it, or if the earlier crash points have used up 1 GiB of memory.
+///
+/// Each crash point lists the whole directory and reads each small file, and each state is a full copy of the
+/// directory. So the time grows with the number of syncs times the number of files.
+///
+/// # The check
+///
+/// Each of these fails a check:
+///
+/// - The check returns an error, panics, or exceeds its [`check_timeout`](Self::check_timeout).
+/// - One of its peers prints a Rust panic, even in a background thread.
+/// - One of its peers is killed by a signal that the check did not send. A shell's status for a crash signal, such as
+///   139, counts as that signal.
+/// - One of its peers fails with an exit status that the check did not read. For a program without the option `ready`,
+///   reading the output is enough.
+///
+/// The test gets each kind of warning only from the first check that has it. While the checks run, the directory of the
+/// workload's node has another name, so that no check reads it by mistake.
+///
+/// # A failure
+///
+/// At the first failed check, the exploration *shrinks* the state: it restores lost pages, lengths and names for as
+/// long as the check still fails. Then it checks the result once more, for the output and the stacks in the report. The
+/// report names the sync, and its source line if the program is in Rust and has debug information. The bundle has:
+///
+/// | file | content |
+/// |---|---|
+/// | `files/crash-state/` | the files before the recovery, except those that are too large, or taken for secrets |
+/// | `crash-state.bin` | the acknowledgements, and every file of the state, including credentials |
+///
+/// `PEER_CRASH_STATE` replays the files that the old code has written. So it can verify a fix of the recovery, but not
+/// a fix of the code that writes.
 #[derive(Debug)]
 #[must_use = "an exploration does nothing until `run` is awaited"]
 pub struct Exploration {
@@ -101,6 +160,8 @@ impl Exploration {
 
     /// Sets how long one check may take before it counts as a hang. The default is 10 s. `PEER_TIMETRAP_FACTOR`
     /// multiplies it.
+    ///
+    /// This limit cannot end a check that blocks its thread. A remote call in the check also has its own limit of 5 s.
     pub fn check_timeout(self, check_timeout: Duration) -> Self {
         Self { check_timeout, ..self }
     }
@@ -112,7 +173,8 @@ impl Exploration {
         self
     }
 
-    /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an upper limit.
+    /// Sets how many checks run at once. The default is the number of processors. `PEER_JOBS` is an upper limit. The
+    /// flag `--jobs` does not apply, and the checks take no slots.
     ///
     /// With 1, [`CrashState::start`] makes the path of the node's directory lead to the state. A store that saves
     /// absolute paths in its files needs that.
@@ -127,7 +189,8 @@ impl Exploration {
         self
     }
 
-    /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints how many states were checked.
+    /// Runs `workload`, kills the node, and runs `check` on each crash state. Prints its progress every 10 s, and at
+    /// the end how many states were checked.
     ///
     /// The checks run concurrently on the calling task, so they should not block its thread. The peers, ports and files
     /// of a check end with it. Only the peers of the reported failure run until the test ends, for its report.

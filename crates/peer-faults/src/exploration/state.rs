@@ -54,7 +54,7 @@ impl<T> CrashState<T> {
     }
 
     /// Starts a fresh process in the [`directory`](Self::directory), with the options of the workload's node. The
-    /// process ends with the check.
+    /// process ends with the check. The test's `each` function does not run for it.
     ///
     /// Two servers with the same options would use the same ports. So the checks run one at a time if the options have
     /// `ready`, `ports`, `exec` or `erlang`, or if they contain the path of the node's directory. That path then leads

@@ -58,6 +58,36 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// }
 /// # fn main() {}
 /// ```
+///
+/// # A run
+///
+/// With one lane, the nemesis repeats these steps:
+///
+/// 1. It waits for a [gap](Self::gaps).
+/// 2. If [`History::clients`](crate::history::History::clients) runs, it waits until 20 operations have succeeded since
+///    the last fault.
+/// 3. It looks up the [role](Self::role), if the fault has one.
+/// 4. It injects the fault, and lets it [last](Self::lasting).
+/// 5. It heals the fault, and restarts the nodes that it has killed.
+///
+/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients still fail then, the
+/// test prints a warning for each of them.
+///
+/// # Repeating a failure
+///
+/// The report has the seed and a command that replays the schedule. Add your own variables and cargo flags, such as
+/// `--features`, to that command.
+///
+/// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,
+/// and prints a line. The nodes of a group are not replaced.
+///
+/// 1. The search tries the empty schedule, since some bugs need no fault.
+/// 2. It tries the last faults before the wrong reply, and then leaves out ever smaller parts, down to single faults.
+///    The remaining faults keep their overlaps.
+/// 3. It runs the result up to ten times, and reports how often it failed.
+///
+/// Each candidate has three tries, and must fail at the same line with the same verdict. The bundle is that of the
+/// first failure, with the result as `shrunk.txt`.
 #[must_use = "a nemesis does nothing until `run` is awaited"]
 pub struct Nemesis<'a> {
     nodes: Vec<Peer>,
@@ -125,6 +155,24 @@ impl<'a> Nemesis<'a> {
     /// Nemesis::new(nodes).faults([Fault::partition(), Fault::ring()]).beside([Fault::kill(), Fault::pause()])
     /// # }
     /// ```
+    ///
+    /// Each lane has its own gaps. Lanes with equal timing can stay in step, so give a fault that should fall inside
+    /// another a shorter [`lasting`](Fault::lasting).
+    ///
+    /// # Overlapping faults
+    ///
+    /// | situation | what happens |
+    /// |---|---|
+    /// | A node is killed during a pause. | It stays down until both faults have ended. |
+    /// | A node restarts during a fault. | Its time limit `wait_boot` starts again once no fault is in effect. |
+    /// | A node exits during that boot. | It has crashed. |
+    /// | An `each` function fails during a fault. | It runs again after the fault. |
+    /// | A restart still runs when the next fault is due. | The fault waits up to 2 s, and may then hit the boot. |
+    /// | `begin` of a custom fault still runs. | The other faults last up to 2 s longer, and then go on beside it. |
+    /// | A role is vacant during a fault. | The faults last up to 5 s longer, and end. The wait for the role goes on. |
+    ///
+    /// While the nemesis waits, the faults in effect last longer. So within these limits, a slow machine usually gets
+    /// the same overlaps as a fast one.
     pub fn beside(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.other_lanes.push(faults.into_iter().collect());
         self
@@ -151,7 +199,8 @@ impl<'a> Nemesis<'a> {
         Self { recovery, ..self }
     }
 
-    /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it.
+    /// Sets the seed of the schedule, which is random by default. `PEER_SEED` overrides it. Unlike that variable, this
+    /// method leaves the network's losses random.
     pub fn seed(self, seed: u64) -> Self {
         Self { seed: Some(seed), ..self }
     }
@@ -161,6 +210,8 @@ impl<'a> Nemesis<'a> {
     ///
     /// The schedule replaces the configured faults, their timing, the seed, and the duration of the run. It can
     /// name the [custom faults](Fault::custom) among the configured ones.
+    ///
+    /// A test that passes prints a warning for each overlap of the schedule that did not happen.
     pub fn schedule(self, text: impl Into<String>) -> Self {
         Self { schedule: Some(text.into()), ..self }
     }
@@ -174,8 +225,12 @@ impl<'a> Nemesis<'a> {
     /// If the workload ends before the schedule does, the nemesis heals all faults and returns. A test that then
     /// passes prints a line for each fault that never ran.
     ///
-    /// The workload may stop, kill and restart nodes itself, and a node may exit with status 0. While a node is down
-    /// for one of these reasons, the nemesis injects no fault into it.
+    /// The workload may stop, kill and restart nodes itself. A node may also exit with status 0, which is a warning
+    /// unless the workload reads that status. While a node is down for one of these reasons, the nemesis injects no
+    /// fault into its process or its disk. It restarts only the nodes that its own faults have taken down.
+    ///
+    /// An error names the last faults, and the files that they lost or damaged. If the cluster has stalled, the nemesis
+    /// also checks the history up to that point.
     ///
     /// # Errors
     /// - The workload failed, or it ended before the first fault.

@@ -91,7 +91,8 @@ impl Fault {
         Self::new(Action::Ring).of_all()
     }
 
-    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive packets.
+    /// Drops the packets that the target nodes send to other nodes. The target nodes still receive UDP, but TCP stalls
+    /// in both directions.
     pub fn mute() -> Self {
         Self::new(Action::Mute)
     }
@@ -109,12 +110,20 @@ impl Fault {
     /// Kills the nodes, flips one bit in one file of each, and restarts them when the fault ends. Needs `own_dirs` or
     /// `disks`, and nodes on this machine.
     ///
-    /// `pattern` is a glob, relative to the node's directory: `*` and `?` match within a name, `[0-9]` matches one of
-    /// several characters, and `**` matches any number of directories. A seed in the schedule chooses the file, the
-    /// byte and the bit, and the report names them. The fault leaves out empty files, symbolic links and files with
-    /// more than one hard link. With `disks`, the damaged file counts as synced.
+    /// `pattern` is a case-sensitive glob, relative to the node's directory: `*` and `?` match within a name, `[0-9]`
+    /// matches one of several characters, and `**` matches any number of directories. A seed in the schedule chooses
+    /// the file, the bit, and the byte as a share of the file's length. The report names them. The fault leaves out
+    /// empty files, files with more than one hard link, other file systems, and symbolic links with all that lies
+    /// behind them. With `disks`, the whole damaged file counts as synced, so a later power loss does not undo the
+    /// damage.
     ///
-    /// [`run`](super::Nemesis::run) fails if the pattern is absolute or contains `..`, or if it never matches a file.
+    /// [`run`](super::Nemesis::run) fails before the workload starts if the pattern is absolute or contains `..`, or if
+    /// another node of the nemesis works in the node's directory. It also fails if the pattern never matches a file, or
+    /// if a node crashes or does not restart. If your server rightly refuses a damaged file, start it through a script
+    /// that then repairs or removes that file, as an operator would.
+    ///
+    /// The damage adds up: in a long run it reaches the files of a majority, which few systems survive. To keep it on
+    /// one node, give the fault a [role](Self::of) that always returns that node.
     ///
     /// ```no_run
     /// # use peer::nemesis::Fault;
@@ -140,6 +149,9 @@ impl Fault {
     /// [`recovery`](super::Nemesis::recovery) while no other fault is in effect. Beside another lane, the node may be
     /// down, paused or cut off, so retry with [`eventually`](peer_runtime::eventually).
     ///
+    /// A fault that is due after a custom fault waits until `end` has returned. A custom fault also waits for the
+    /// restart that ends the previous one.
+    ///
     /// ```no_run
     /// # use peer::{nemesis::Fault, prelude::*};
     /// # async fn remove_member(node: &Peer) -> peer::Result { Ok(()) }
@@ -155,12 +167,16 @@ impl Fault {
         Self { custom: Some(Custom::new(begin, end)), ..Self::new(Action::Custom(name.into())) }
     }
 
-    /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status.
-    /// A crash signal, such as SIGSEGV or SIGABRT, still fails the run. After `end`, the nemesis restarts a node that is still down. For any other fault,
+    /// Allows the target nodes of a [`custom`](Self::custom) fault to go down during the fault, with any exit status. A
+    /// crash signal, such as SIGSEGV or SIGABRT, still fails the run, and so does a crash of a process that `end` has
+    /// started. After `end`, the nemesis restarts a node that is still down. For any other fault,
     /// [`run`](super::Nemesis::run) fails.
     ///
     /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has
     /// returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
+    ///
+    /// If another fault overlaps this one, the node may learn late that it has to exit. It may then do so until no
+    /// fault has been in effect for 5 s. The test prints a warning if such a late exit has another status than 0.
     pub fn stops_node(self) -> Self {
         Self { stops_node: true, ..self }
     }
