@@ -19,6 +19,9 @@ const MOST: usize = 50;
 /// Records requests of type `I` with replies of type `O`, and has no rules of its own. Check such a history with
 /// `History::check_with`. See [`Counterexample`] for an example.
 ///
+/// This checker cannot tell a read from a change. So of the rules for a [`Vacuous`](super::Verdict::Vacuous) history,
+/// only the limit of 5% applies.
+///
 /// Needs the feature `faults`.
 #[derive(Debug)]
 pub struct Custom<I, O>(PhantomData<(I, O)>);

@@ -48,6 +48,12 @@ const BYTES: usize = 400;
 /// history.check().await
 /// # }
 /// ```
+///
+/// [`Isolation`] lists the anomalies that the check finds. End the test with `History::finally`. Below strict
+/// serializability, an append that the server has lost looks like one that no transaction happened to read. Under
+/// snapshot isolation, only a read reveals a conflict between two appends whose transactions did not read the key.
+///
+/// The check needs no search, so its time and memory grow in proportion to the history.
 #[derive(Debug)]
 pub struct Lists(());
 

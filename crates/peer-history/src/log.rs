@@ -43,6 +43,22 @@ const LISTED: usize = 3;
 /// history.check().await
 /// # }
 /// ```
+///
+/// # What is checked
+///
+/// | a record is | if |
+/// |---|---|
+/// | lost | it was acknowledged or read, and a `read` that counts lacks it; or a reply skips it |
+/// | duplicated | it has more offsets than appends, or a reply has it twice |
+/// | reordered | a reply goes back, or the record follows one whose append began after its own was acknowledged |
+/// | invented | no append has its value, or that append has failed |
+/// | disputed | two replies or acknowledgements have different values at one offset: the replicas disagree |
+///
+/// Offsets must increase, and appends and reads must number them alike.
+///
+/// The verdict is `Undecided` if a value is acknowledged as two records, unless `History::allow_duplicates` is set.
+/// Without a `read` after the last append, it is also `Undecided` unless polls have returned every acknowledged record.
+/// In `History::finally`, use `read`: only that shows whether a replica lacks the end of the log.
 #[derive(Debug)]
 pub struct Log<V>(PhantomData<V>);
 

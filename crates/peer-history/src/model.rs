@@ -22,6 +22,12 @@ const STATE_BYTES: usize = 128;
 ///
 /// Needs the feature `faults`.
 ///
+/// Unknown outcomes make the check slower than with the built-in checkers, because only those know which unknown
+/// operations cannot matter.
+///
+/// Do not use a model for isolation levels. A model of all keys checks strict serializability, and so blames a correct
+/// database at any weaker level. Use [`Lists`](super::Lists) instead.
+///
 /// ```
 /// use peer::history::{History, Model, Verdict};
 ///

@@ -24,6 +24,9 @@ const LISTED: usize = 4;
 /// stale. No read may contain an element that was not added. Order and duplicates do not matter; [`Log`](super::Log)
 /// checks those.
 ///
+/// So a set suits eventually consistent stores. Without `History::finally`, the last read of another client may be
+/// incomplete. The test then passes, and prints a warning that names the client.
+///
 /// ```no_run
 /// # use peer::history::{History, Set};
 /// # async fn publish(message: u64) -> std::io::Result<()> { Ok(()) }

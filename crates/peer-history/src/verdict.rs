@@ -27,7 +27,8 @@ const ONE_IN: usize = 20;
 pub enum Verdict {
     /// A correct system could have given these replies.
     Valid,
-    /// No correct system gives these replies.
+    /// No correct system gives these replies. The counterexample is an excerpt of the history: the first wrong reply,
+    /// and the operations that bear on it.
     Invalid(String),
     /// The search reached its time or memory limit, or a set or a log was not read after its last change.
     Undecided(String),

@@ -92,9 +92,9 @@ impl<C: Checker> Client<C> {
 
     /// Runs `request`, records it as `input` with its reply, and returns the reply.
     ///
-    /// If the request fails or exceeds the history's [`timeout`](super::History::timeout), the outcome is *unknown* and
-    /// the result is `None`. `request` must not send anything before it is first polled; an `async fn` meets this
-    /// requirement.
+    /// If the request fails, exceeds the history's [`timeout`](super::History::timeout) or is dropped, the outcome is
+    /// *unknown*. After a failure or a time-out, the result is `None`. `request` must not send anything before it is
+    /// first polled; an `async fn` meets this requirement.
     pub async fn call<E: Display>(
         &self,
         key: &str,
@@ -115,7 +115,7 @@ impl<C: Checker> Client<C> {
     }
 
     /// Records the start of an operation. Send the request afterwards, and then record its outcome on the returned
-    /// `Invocation`.
+    /// `Invocation`. This needs no `async`, so threads with blocking clients can record, too.
     pub fn invoke(&self, key: &str, input: C::Input) -> Invocation<C> {
         let mut log = self.0.log.lock();
         let _consuming = log.owner.as_ref().map(|owner| owner.consumers.begin());

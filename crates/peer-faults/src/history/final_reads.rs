@@ -23,8 +23,8 @@ impl<C: Checker> History<C> {
     /// the workload has ended. Let each client read from another node, so that the check compares the replicas.
     ///
     /// Healing ends the faults of the network and the disks, resumes paused peers, and restarts the peers that the test
-    /// has killed or powered off. A peer that was stopped, or that exited, stays down. So does a killed peer whose
-    /// name another peer has taken, and the test prints a line about it.
+    /// has killed or powered off. A peer that was stopped, or that exited, stays down. So does a killed peer whose name
+    /// another peer has taken, and the test prints a line about it. The peers of a group are left alone.
     ///
     /// `read` must record a read of the key with the client that it receives. It is called again until that read
     /// succeeds, and the [`timeout`](Self::timeout) doubles with each attempt, up to 16 times its value. Every read that

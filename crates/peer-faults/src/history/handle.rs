@@ -39,7 +39,9 @@ pub(crate) fn observe(observer: Observer) {
 /// If a test passes without a [`check`](Self::check) of all recorded operations, the test prints a warning.
 ///
 /// If the test fails, its bundle contains the history as `history.txt`, and as `history.bin` for use with
-/// [`load`](Self::load).
+/// [`load`](Self::load). If it fails before its check, for example at its time limit, the history is checked for up to
+/// 5 s, and the report says if it is invalid. In that check, only the reads of [`finally`](Self::finally) must have all
+/// elements of a set or a log.
 ///
 /// ```no_run
 /// # use peer::{history::{History, Registers}, nemesis::Nemesis, prelude::*};
@@ -142,6 +144,8 @@ impl<C: Checker> History<C> {
     }
 
     /// Checks the operations recorded so far. The check runs on another thread.
+    ///
+    /// Each key is checked on its own, except by [`Lists`].
     ///
     /// # Errors
     /// Fails if the [`Verdict`] is not `Valid`. The error contains the verdict's explanation.

@@ -155,6 +155,14 @@ impl Client<Lists> {
 
     /// Records a transaction, as [`try_call`](Self::try_call) does. `request` executes the steps in one transaction, and
     /// commits it. It returns one list for each [`Step::Read`], in the order of the steps.
+    ///
+    /// | `request` returns | the transaction | the check |
+    /// |---|---|---|
+    /// | `Ok(lists)` | has committed | uses its reads and appends |
+    /// | [`RequestError::aborted`] | has not committed, and never will | fails if a read has one of its values |
+    /// | another error, or nothing in time | is unknown | counts it as committed if a read has one of its values |
+    ///
+    /// Do not retry a transaction inside `request` unless it was aborted.
     pub async fn transact(
         &self,
         steps: &[Step],

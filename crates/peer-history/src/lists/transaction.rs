@@ -37,6 +37,36 @@ impl Step {
 /// of the levels before it.
 ///
 /// Needs the feature `faults`.
+///
+/// # Anomalies
+///
+/// | from level | anomaly | meaning |
+/// |---|---|---|
+/// | `ReadCommitted` | garbage read, duplicate append | a list has a value that was never appended, or has it twice |
+/// | | G1a | a read has a value of an aborted transaction |
+/// | | G1b | a read has only the first of a transaction's appends |
+/// | | future read | a transaction reads a value that it appends later |
+/// | | incompatible order | two reads of a key disagree |
+/// | | torn appends | a read has a transaction's appends in another order |
+/// | | lost append | a final read lacks a value of a transaction that was acknowledged, or seen by a read, before |
+/// | | G0, G1c | a cycle of write-write dependencies, or of those and write-read dependencies |
+/// | `Snapshot` | lost update | two transactions see the same version of a key, and both append to it |
+/// | | internal inconsistency | a read contradicts the earlier steps of its transaction |
+/// | | G-single | a cycle with one read-write dependency, such as read skew |
+/// | | G-nonadjacent | a cycle with several read-write dependencies that are not adjacent, such as a long fork |
+/// | `Serializable` | G2-item | any other cycle, such as write skew |
+/// | `StrictSerializable` | cycles with `-realtime` | a cycle with a `real-time` dependency, such as a stale read |
+///
+/// | dependency | T1 comes before T2, because |
+/// |---|---|
+/// | write-write (`ww`) | T2 appended to a list after T1 |
+/// | write-read (`wr`) | T2 read a value of T1 |
+/// | read-write (`rw`) | T1 read a list without a value of T2 |
+/// | `real-time` | T1 was acknowledged before T2 began |
+///
+/// `ReadCommitted` does not check that a transaction reads its own appends: `append x 1, read x → []` passes, as it
+/// does in Elle. Adya's definitions, which name the anomalies G0 to G2, require that at every level. `Snapshot` and the
+/// levels after it report an internal inconsistency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Isolation {
