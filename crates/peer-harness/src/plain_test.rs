@@ -9,6 +9,9 @@
 //!
 //! Libtest prints a returned error through a function of the standard library, which `os::observe_tests` intercepts.
 //! Where that is impossible, the peers' output goes into libtest's capture as it arrives (`report/forwarded.rs`).
+//!
+//! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a line says so. The
+//! linked peer of a `#[peer_test]` always ends with its test.
 
 pub(super) mod ended;
 mod evidence;

@@ -1,6 +1,19 @@
 //! Builds the shell command that reruns one test of this executable with the current test runner.
 //!
 //! The command is derived after the failure, because a plain test has no macro that could record its target.
+//!
+//! | the run | the command |
+//! |---|---|
+//! | `cargo test`, also with `peer::main!()` | `cargo test -p kv --test cluster -- --exact NAME` |
+//! | nextest | `cargo nextest run -p kv --test cluster -E 'test(=NAME)'` |
+//! | the executable itself | `/path/to/executable --exact NAME` |
+//!
+//! The command is for the workspace directory. It repeats the target, the features of the package, the profiles,
+//! `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of the nemesis, the exploration or the
+//! network, or else to the value of this run, and repeats those of `VARIABLES` that are set. It has no other variable,
+//! such as `RUSTFLAGS`, and no toolchain. A nextest archive does not record the features of its build.
+//!
+//! There is no command for a hook, for a doctest, or for a test that ran after others of its `sequence`.
 
 use std::env;
 

@@ -42,6 +42,10 @@ impl ScenarioResult {
 /// an error, or if one of its peers crashes unnoticed. An asynchronous body can build any runtime. This function blocks
 /// until the peers have ended, and a failure leaves a bundle.
 ///
+/// Without this function, all peers under such a runner belong to the whole executable, and their crash fails the run
+/// at the exit. With libtest-mimic, write
+/// `Trial::test("starts", move || Ok(peer::scenario("starts", timetrap, starts).into_result()?))`.
+///
 /// ```
 /// use peer::prelude::*;
 /// let verdict = peer::scenario("the server starts", Duration::from_secs(60), || -> peer::Result {

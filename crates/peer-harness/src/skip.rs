@@ -24,6 +24,9 @@ use super::everywhere;
 /// the test passes, and the reason is printed on standard error. A reason longer than 64 KiB is truncated in the
 /// middle.
 ///
+/// A skip hides no failure. A test still fails if an earlier attempt has failed, if one of its peers has crashed
+/// unnoticed before the skip, or if it has leaked a process under `leaks = "fail"`.
+///
 /// ```no_run
 /// use peer::prelude::*;
 ///
@@ -36,6 +39,7 @@ use super::everywhere;
 /// }
 /// # fn main() {}
 /// ```
+#[doc(alias = "{skip, Reason}")]
 pub fn skip(why: impl Into<String>) -> ! {
     let why = truncate::text(&why.into()).into_owned();
     scope::scope().panics().skip(&why);
@@ -78,6 +82,7 @@ pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output 
 /// }
 /// # fn main() {}
 /// ```
+#[doc(alias("ct:comment", "ct:comment/1"))]
 pub fn comment(text: impl Into<String>) {
     let text = truncate::text(&text.into()).into_owned();
     if everywhere::comment(&text) {

@@ -1,4 +1,7 @@
 //! Finds the core file of a node that a signal killed. core(5) describes where the kernel writes it.
+//!
+//! A report has the `gdb` command that opens the core file. The file contains the environment of its process, and so
+//! the secrets of a CI job. A bundle therefore includes it only with `PEER_DUMP_CORES=1`.
 
 use std::fs::{self, File};
 use std::io::Read;

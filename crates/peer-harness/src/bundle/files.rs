@@ -2,6 +2,11 @@
 //!
 //! End hooks or SIGTERM could change the files. So `run` has them copied at once, although `report` writes the bundle
 //! only later.
+//!
+//! The copy is made after the stacks have been taken. The nodes keep running, so it is not atomic. `files/` has the
+//! directory of the test, and `group-files/N/` those of its groups. `other-files/NODE/` has the files elsewhere that
+//! changed while the node ran, if the node has them open for writing or its `args` or `env` name them. A directory
+//! there is only listed. Characters that an upload refuses are percent-encoded, so `db:7000` becomes `db%3A7000`.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;

@@ -3,6 +3,9 @@
 //!
 //! The run directory is not created before the first failure. Until then, the rows are kept in a journal file in
 //! cargo's `tmp` directory.
+//!
+//! The page lists each `#[peer_test]` that ran, failed and flaky ones first, each with its cause and its first fact.
+//! Tests with the same cause stand together.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};

@@ -1,5 +1,14 @@
 //! The run directory, which holds the bundles of one `cargo test` run. All test executables of the run share it.
 //! Whichever needs it first creates it.
+//!
+//! An absolute `PEER_DUMP_DIR` names the parent of the run directories for every build. Without it, the parent is:
+//!
+//! | build | directory |
+//! |---|---|
+//! | default, a workspace member, `--target`, `build.build-dir` | `target/peer-dumps` of the workspace |
+//! | `--target-dir`, `CARGO_TARGET_DIR`, `build.target-dir` | `peer-dumps` in that directory |
+//! | a nextest archive | `target/peer-dumps` of the remapped workspace, or `peer-dumps` in `CARGO_TARGET_DIR` |
+//! | a test executable that was copied elsewhere | none, and the report says so |
 
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;

@@ -13,6 +13,9 @@ use peer_runtime::scope::{self, Scope};
 ///
 /// Needs the feature `test`.
 ///
+/// The closure can use `?`, for example to write a configuration file into `peer::priv_dir()?`. With
+/// `ready = |node| Ready::Tcp(node.port("raft"))`, the start of each node waits for that node's own port.
+///
 /// ```no_run
 /// use peer::prelude::*;
 /// fn seeds(node: &peer::Member) -> String {
@@ -48,7 +51,8 @@ impl Member {
         self.rank
     }
 
-    /// Returns the port that was leased for this node under `name`.
+    /// Returns the port that was leased for this node under `name`. After the start,
+    /// [`Peer::port`](peer_runtime::Peer::port) returns the same port.
     ///
     /// # Panics
     /// If `name` is not listed in the test's `ports` argument.

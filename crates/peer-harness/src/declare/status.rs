@@ -29,6 +29,7 @@ use peer_base::util::timeouts;
 /// }
 /// # fn main() {}
 /// ```
+#[doc(alias = "tc_status")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TestStatus {

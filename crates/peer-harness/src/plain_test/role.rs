@@ -1,4 +1,11 @@
 //! Decides whether libtest runs a test on a thread. The decision is the same on every platform.
+//!
+//! The symbols of the executable show whether libtest has called the thread's function. In a stripped executable, a
+//! thread counts as a test if its name looks like a Rust path and the executable has a `#[peer_test]`. If a new version
+//! of Rust renames libtest's function, the run prints a warning, and the name alone decides. The peers of other threads
+//! belong to the whole executable, so their crash still fails the run.
+//!
+//! A thread that `--exact` names is a test in any executable.
 
 /// What the symbols of the executable say about libtest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,8 @@
 //! Makes skipped tests, flaky tests and caveats visible under libtest and nextest. Both runners count the affected
 //! tests as passed, and hide their output.
+//!
+//! The lines go directly to the standard error of the runner. If that of nextest is a file or a socket, this needs the
+//! permission to trace nextest.
 
 use std::fs::File;
 use std::io::{IsTerminal, Write};
