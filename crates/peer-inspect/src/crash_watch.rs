@@ -3,6 +3,13 @@
 //! Code inside a server is not reliable for this, because the server may close any descriptor and replace any handler.
 //! The verdict comes from the exit status, which the keeper reports. To find the source line, a thread of the origin or
 //! of the relay traces each Rust server with `ptrace`.
+//!
+//! | process | traced |
+//! |---|---|
+//! | a Rust executable with a symbol table, started by `exec` or `program` without a prefix | yes |
+//! | a node that runs the test executable | on other hosts, or with `PEER_TRACE=1`; otherwise its own handler reports the line |
+//! | any other program, or an executable with a sanitizer | only to look for a crash handler |
+//! | any process with `PEER_TRACE=0`, or while `PEER_DEBUG` is set | no |
 
 #[cfg(not(stacks))]
 mod none;

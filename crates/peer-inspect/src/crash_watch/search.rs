@@ -1,4 +1,17 @@
 //! Searches a process for a thread that is inside the handler of a crash signal.
+//!
+//! The search precedes each stop, kill and pause, and covers SIGSEGV, SIGBUS, SIGILL, SIGFPE and SIGABRT. If the
+//! handler is still running after 5 s, the peer has crashed with that signal. The search also works for untraced
+//! processes, because the stacks of waiting threads are read from outside. A thread is traced for a moment if its stack
+//! has the frame of such a signal, or if it runs while the process has a handler for one. The search misses:
+//!
+//! - a handler that keeps returning without repairing its fault, which looks like a program that handles many faults;
+//! - a handler whose thread gets no processor during those 5 s;
+//! - a handler that uses more than 8 MiB of stack, or whose code has no unwinding information;
+//! - with `PEER_TRACE=0`, a handler that keeps computing, or that has frame pointers and no `SA_ONSTACK`;
+//! - any handler while the test has paused the process;
+//! - in a process that has stopped itself with SIGSTOP, the handler of a fault, unless the tracer has seen that it is
+//!   the first one of the process.
 
 use std::collections::HashMap;
 use std::time::Duration;

@@ -6,6 +6,19 @@
 //!
 //! A healthy program must behave the same with and without a tracer, which `tests/differential/` checks. Where the
 //! tracer cannot hide its effects, it detaches. It records each possible effect as a `Difference` for the report.
+//!
+//! # What tracing changes
+//! `docs/src/limitations.md` lists the main effects. These are the details:
+//!
+//! | subject | under tracing |
+//! |---|---|
+//! | handled faults | After 100 faults in a row, a thread runs untraced for 250 ms. A crash in that time has no line, unless its handler does not end. |
+//! | ignored signals | The tracer resumes the interrupted call and ends it at its time-out, usually at most 50 ms late. The first such call of a thread can take up to twice its time-out in a process with many threads, and up to a second longer in one that was idle. Rarely, a call that follows another one at once ends early by as much. |
+//! | socket errors | An error that arrives while a partial transfer is resumed can be lost. The next call then sees `EPIPE` or the end of the stream. |
+//! | a burst of ignored signals | In a process with several threads, a call with a time-out occasionally fails with `EINTR`. |
+//! | calls that cannot be resumed | An ignored signal interrupts `io_uring_enter` with a time-out, and a blocking `writev`, `sendmsg`, `recvmsg` or `sendfile` that has transferred a part. Where `pidfd_getfd` is missing or refused, it starts the time-out of a socket again. On aarch64, it interrupts `epoll_wait`, `sigtimedwait` and socket calls with a time-out. Tracing ends at the first such call. |
+//! | `wait` or `waitpid(-1)` in the test process | The call can return a thread of a traced peer. That thread then stands still for up to 50 ms, or a second if the peer was idle, and tracing ends. |
+//! | SIGURG in the test process | If the test replaces the handler with one that has `SA_RESTART`, resumed calls miss their time-outs. |
 
 mod alarm;
 mod blocking;

@@ -1,4 +1,17 @@
 //! Follows a wait through the wait-for graph, until the chain ends or reaches a cycle.
+//!
+//! | a wait for | leads to |
+//! |---|---|
+//! | a lock of the standard library, tokio, `parking_lot` or `dashmap`; a permit of tokio | the thread or task with the guard or the permit |
+//! | room in a channel of the standard library, tokio or `crossbeam` | the one with the receiver |
+//! | a `oneshot` channel of tokio | the one with the sender; if that is in a message on an `mpsc` channel of tokio, the one with the receiver |
+//! | a `JoinHandle` or a `JoinSet` | the thread or task |
+//! | a TCP connection to another node on this machine | the one with the other end; the one with the listener, if the connection is not accepted |
+//! | a response of hyper, so also of reqwest and tonic | the handler of that request |
+//!
+//! The chain ends at any other wait, and at a value that lies in a collection or behind an `Arc`, such as a sender in a
+//! map of open requests. The messages of a channel are read only if the source code shows that the task still has the
+//! receiver. Only the oldest ones are read: at most 256, and fewer if they are deeply nested.
 
 use std::collections::{HashMap, HashSet};
 

@@ -1,4 +1,7 @@
 //! Analyses a snapshot of the threads, tasks and connections of all nodes, to find the reasons for a hang.
+//!
+//! A cycle of waits is a deadlock if none of its members moves while it is watched. For a node on another host, there
+//! is only one sample of the threads.
 
 use std::collections::HashMap;
 

@@ -3,6 +3,10 @@
 //! A lock guard leaves the address of its lock on the holder's stack, but that address is also on the stacks of waiters
 //! and of earlier holders. So the holder is found through the variables that are in scope. A holder that is found only
 //! by an address on its stack remains a guess, and the report calls it probable.
+//!
+//! A guard is found if it is a variable of an unoptimized function whose source code is available. Otherwise the report
+//! lists the threads that refer to the lock. It calls one of them the probable holder only if that thread spins, blocks
+//! its runtime, or is in a cycle.
 
 use std::collections::HashSet;
 

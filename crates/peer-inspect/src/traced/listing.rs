@@ -1,4 +1,6 @@
 //! Lists all threads and tasks of a node, for the files that are saved when a test fails.
+//!
+//! Equal threads and tasks are folded. Each branch of a `select!` or a `join!` that runs user code counts as a task.
 
 use std::collections::{BTreeMap, HashMap};
 

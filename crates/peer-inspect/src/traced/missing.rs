@@ -1,4 +1,7 @@
 //! Finds the threads and tasks that have disappeared from a node, by comparing nodes that run the same executable.
+//!
+//! A task that only the leader had, or that has ended on all nodes, leaves no trace. A node is left out of the
+//! comparison if it is sampled while it starts a thread or polls its async `main`.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,13 @@
 //! Watches the threads and tasks of a node, to determine whether each makes progress, waits, spins, or blocks its
 //! runtime.
+//!
+//! A piece of work looks like a spin, so it is watched until it has lasted. That delays only the report of a failed
+//! test.
+//!
+//! | finding | condition |
+//! |---|---|
+//! | spins | a task has not waited for a second, or a thread outside a runtime for three seconds (one after an interrupt) |
+//! | blocks its runtime | a task has kept its thread in a blocking call, or in a loop without an `await`, for a second |
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,7 @@
 //! Finds the requests that the nodes had not answered when a test failed.
+//!
+//! If the test fails with the time-out of a client, any unanswered request counts, however long ago the client gave up,
+//! unless a later request on the same connection was answered. For other failures, only the last 600 ms count.
 
 use std::cmp::Reverse;
 use std::ops::Range;

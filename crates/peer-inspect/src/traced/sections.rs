@@ -1,4 +1,6 @@
 //! The sections of an executable or a library.
+//!
+//! Compressed debug sections work, but take seconds to unpack.
 
 use std::borrow::Cow;
 use std::ops::Range;

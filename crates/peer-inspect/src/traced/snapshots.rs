@@ -1,6 +1,24 @@
 //! Takes snapshots of all nodes of a test while one of the test's requests is unanswered. A snapshot contains
 //! the nodes' sockets and thread counters. It also contains a heap copy of each node that uses hyper, because hyper
 //! drops a request's handler when the client gives up.
+//!
+//! The first snapshot is taken after 300 ms, the second 150 ms later, and further ones at growing intervals. The last
+//! two are kept, those of an abandoned request until the test ends. A later heap copy takes memory only for what has
+//! changed. The kernel's TCP counters decide whether a heap is copied:
+//!
+//! | the last request on a connection | a heap is copied |
+//! |---|---|
+//! | is answered, or cancelled | no |
+//! | is unanswered | if it has at most 64 MiB, and all copies of the test process stay within 128 MiB |
+//! | may be either, such as the second request of a new HTTP/2 connection | if all copies stay within 12 MiB |
+//!
+//! A report says when there was no room for a copy.
+//!
+//! | setting | effect |
+//! |---|---|
+//! | `PEER_TRACE=0` for the run | no connection is watched, and no heap is copied |
+//! | `PEER_TRACE=0` in the `env` of a peer | its heap is not copied |
+//! | `PEER_TRACE=1` | a heap is copied 300 ms after the last request, also if that looks answered; the limits of 64 and 128 MiB apply |
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;

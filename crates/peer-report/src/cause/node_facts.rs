@@ -1,5 +1,14 @@
 //! Notable facts about the nodes of a failed test, whatever program they run: their state, what the test has done to
 //! them, the resource limits that they are close to, and what they have logged. These facts do not blame any node.
+//!
+//! | fact | shown for |
+//! |---|---|
+//! | a node is down or paused | every peer of the test, except a tool |
+//! | nothing listens on a port | a port in `ports`, `Ready::Tcp` or `Ready::Http` of a running node on this machine, if no process has a TCP listener or a UDP socket on it |
+//! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks and disks |
+//! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
+//!
+//! `pressure` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
 
 mod addresses;
 mod faults;

@@ -1,5 +1,38 @@
 //! Sorts the evidence about a failure into three classes. Proofs are definite defects. Paths show where the test was
-//! waiting. Candidates are possible causes. The table in `docs/src/causes.md` lists the same ranking.
+//! waiting. Candidates are possible causes.
+//!
+//! The first row that applies heads the report:
+//!
+//! | class | evidence | applies |
+//! |---|---|---|
+//! | proof | a node crashed | always |
+//! | proof | a signal such as SIGSTOP has stopped a node | after a time-out |
+//! | proof | threads or tasks wait for each other, on one node or on several | always, unless the cycle has a way out |
+//! | proof | a thread or a task spins or blocks its runtime, on a node that an unanswered request leads to | always |
+//! | proof | a node panicked during the test | always, except if the nodes have since answered ten requests, and the failure is neither a time-out nor a lost connection, and does not name that node |
+//! | proof | a thread or a task spins or blocks its runtime, on another node | if the failure names that node, or if the test was not waiting for a request or a call elsewhere. The second case needs a time-out if the failure names other nodes, or if a thread outside a runtime spins |
+//! | path | a node did not arrive at a barrier | after the time-out of that barrier, also inside a call |
+//! | path | a call or a request has no answer | after a time-out |
+//! | proof | a linked peer that is not a tool has exited with status 0, and the test did not know | after a lost connection, or if no remote function has returned an `Err` |
+//! | path | the test itself still waits | after its timetrap |
+//! | candidate | a thread or a task waits for a lock, a semaphore or room in a channel, or leaves messages in its channel | after a time-out |
+//!
+//! Further proofs follow the first one, except after a crash, and paths follow those. Equal findings on several nodes
+//! are shown once. A panic or a spin that does not explain the failure is a *bystander*. After a failure that is no
+//! time-out, paths and candidates are only comments. So are open requests if the test fails in an `eventually` whose
+//! attempts return at once, and a panic whose node crashed while the test went on.
+//!
+//! The crash of a peer that is not linked is a proof if the test has no other node, has lost a connection, names that
+//! peer in its failure, or has timed out without a request that is stuck in another node. Deadlocks and panics on the
+//! test's own nodes come before it.
+//!
+//! # Cycles with a way out
+//! A server may rely on the way out of a cycle. Such a cycle is a proof if an unanswered request or call waits for it.
+//!
+//! | the way out | without such a request, the cycle is |
+//! |---|---|
+//! | a timer around one of the waits | a proof after a time-out |
+//! | another branch of a `select!`, another task of a `JoinSet`, a permit that no task holds | a candidate |
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -119,8 +152,8 @@ fn lone_missing(all: &[Missing]) -> Option<&Missing> {
     all.iter().find(|missing| all.iter().filter(|other| other.node == missing.node).count() == 1)
 }
 
-/// Returns the findings that are defects regardless of what the test saw, in the order of the table in
-/// `docs/src/causes.md`.
+/// Returns the findings that are defects regardless of what the test saw, in the order of the table in the docs of
+/// this module.
 fn proofs(evidence: &Evidence) -> Vec<Finding> {
     let Evidence { symptom, exits, panics, hang, .. } = evidence;
     let crashes = exits.iter().filter(|exit| exit.relation == Relation::Linked && exit.is_crash);

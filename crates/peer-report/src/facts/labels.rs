@@ -4,6 +4,19 @@
 //! Names are replaced when the report is written, not when an error is created. There are two reasons. First, user code
 //! may match on the text of an error, so the error must keep the node name. Second, an error can reach a report
 //! embedded in other text: through `unwrap`, inside another error, or from another node.
+//!
+//! A label has the name of the test's parameter, so it is `cluster[1]` for `cluster: Nodes`. Its index is the rank,
+//! also in an `everywhere` test, and a restart keeps it.
+//!
+//! | where | a node of `#[peer_test(nodes = N)]` | any other peer, also one of a group |
+//! |---|---|---|
+//! | errors, barriers and comments in a report | `nodes[1]` | its name |
+//! | the column of the output, the lanes of the page | `nodes[1]` | the part of its name that differs, such as `elects-3` |
+//! | faults and frames of a network | `nodes[1]` | its host name, such as `n2` |
+//! | `--nocapture` | the label and the name, since concurrent tests have equal labels | its name |
+//!
+//! `Peer::name`, host names, directories and schedules have no labels. The lines about the crashes and leaks of a test
+//! that passes have names.
 
 use serde::Serialize;
 

@@ -1,6 +1,16 @@
 //! Recognises the lines in which a server reports an error or a warning.
 //!
 //! If a line has a log level, the level decides. Only a line without a clear level is judged by its wording.
+//!
+//! | line | counts as |
+//! |---|---|
+//! | its level is `ERROR`, `FATAL`, `PANIC`, `CRITICAL`, `SEVERE` or the like | an error |
+//! | its level is `WARN` | a warning |
+//! | it has a lower level | neither |
+//! | it has no level | an error if it is worded as one: `accept failed: ..`, `failed to ..`, `.. (os error 24)`, `..: Connection refused`, an exception of Python or Java, a panic of Go |
+//! | Redis marks it with `#` | an error if it is worded as one, and otherwise a warning |
+//! | it has PostgreSQL's `LOG` | a warning if it is worded as an error |
+//! | a warning or a `LOG` says that descriptors, memory or disk space ran out, or that a signal has ended a process | an error |
 
 mod formats;
 #[cfg(test)]

@@ -1,4 +1,16 @@
 //! Renders the result of a test or a hook once, for use by all report formats.
+//!
+//! The report of a failure has these parts, and leaves out those without content:
+//!
+//! 1. what went wrong first on a node, or facts about the nodes
+//! 2. the failure of the test: its source location and its error
+//! 3. earlier attempts
+//! 4. the barriers at which the test waits, its comments, and the lasting faults that it injected
+//! 5. its nodes, each with its state and its calls
+//! 6. what all nodes printed, in one timeline with a mark at the failure
+//! 7. the directory of the test, its bundle, and the command that reruns the test
+//!
+//! The whole report names the directory and the bundle before the comments.
 
 use std::fmt::Write;
 use std::sync::LazyLock;

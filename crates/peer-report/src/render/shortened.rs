@@ -2,6 +2,17 @@
 //!
 //! The terminal may leave out only what a bundle has, so an attempt is shortened only if its bundle was written. All
 //! other formats use the whole text.
+//!
+//! | part | on the terminal | in the whole report |
+//! |---|---|---|
+//! | the failure | the first 24 and the last 8 lines of its message | up to 64 KiB |
+//! | source code | the line of the cause, or else that of the failure | none; the page of the bundle has it |
+//! | backtraces | four frames of the user's code | all frames |
+//! | nodes | one line each for up to nine nodes; after a failed start, as in the whole report | also their names, process ids and options, and the command line of a node that is down |
+//! | output | the last 8 distinct lines before the failure, without their own timestamps, each with the number of similar lines before it on any node | all lines, also those after the failure |
+//! | lasting faults | the last 5 | the last 30 |
+//!
+//! Output that was already shown, with `--nocapture` or under nextest, is not repeated or shortened.
 
 use std::collections::HashMap;
 use std::time::Duration;

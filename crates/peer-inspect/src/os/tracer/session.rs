@@ -366,7 +366,7 @@ impl Session {
                 self.leave(Some(Difference::InterruptedCall));
             }
             // Other interruptions that could not be hidden are not reported. They come from a halt or a pause, and
-            // the book says that those can interrupt a system call.
+            // `docs/src/processes.md` says that a halt can interrupt a system call.
             Repair::Failed | Repair::Done => {}
         }
         None

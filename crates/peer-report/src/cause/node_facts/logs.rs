@@ -1,4 +1,27 @@
-//! Chooses the logged errors and warnings that stand out. `docs/src/facts.md` has the same rules.
+//! Chooses the logged errors and warnings that stand out.
+//!
+//! A report shows up to five groups of similar lines. It has the text of the first line of a group, and counts the
+//! group's lines before the failure, among those that the test has kept in memory. Rust's panics are left to the
+//! ranking of causes. A group gets points for each of these signs:
+//!
+//! | sign | points |
+//! |---|---|
+//! | It is new: no node has logged it in its first boot, and it has not been repeating since then. | 3 |
+//! | It is an error. | 2 |
+//! | Only one of several nodes has it. | 2 |
+//! | It is not about a lost connection or a time-out. | 1 |
+//! | It has appeared in the last second before the failure. | 1 |
+//!
+//! What healthy nodes log, too, ranks below the rest: a message that all nodes have been repeating since their boot,
+//! and a lost connection during a boot or after a fault.
+//!
+//! A group that appears only after the test's own faults is marked, and comes last. Two of the five places are kept for
+//! such groups. A line follows a fault if it comes during the fault or within 2 s of its end, or if it is about a lost
+//! connection or a time-out while a node is down.
+//!
+//! Warnings that appear only while the nodes boot are left out, unless only one of several nodes has them, or they
+//! follow a fault. A boot ends with the node's readiness condition, so a server that listens early may have warnings of
+//! its start among the facts.
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};

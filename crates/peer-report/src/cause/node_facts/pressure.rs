@@ -1,4 +1,19 @@
 //! Resource readings that indicate that a node is unhealthy.
+//!
+//! | reading | compared with | shown |
+//! |---|---|---|
+//! | open descriptors | the soft `RLIMIT_NOFILE` | from 90 % |
+//! | address space | the soft `RLIMIT_AS` | from 90 % |
+//! | data memory | the soft `RLIMIT_DATA` | from 90 % |
+//! | the memory of its control group, without cached files | the limit of that group, or of a group around it | from 90 % |
+//! | TCP connections that wait for `accept` | | from one |
+//!
+//! The readings are taken after the failure, before the nodes stop, so a server may have closed the test's connections
+//! by then. They cover a node and its descendants, and each amount is that of the process that is nearest to its limit.
+//! The test and the other nodes are usually in the same control group.
+//!
+//! There are no readings for nodes that are down or run on other hosts, and none on the portable back end. The
+//! descriptors and listeners of another user's process are unknown, and the queues of Unix sockets are not read.
 
 use serde::Serialize;
 

@@ -1,4 +1,10 @@
 //! Finds the level and the message of a log line. The level is the first token of the line's header that names one.
+//!
+//! | token | example |
+//! |---|---|
+//! | a word: `tracing`, `env_logger`, `slog`, PostgreSQL, nginx, Python, Java | `2026-12-26 13:31:59.579 UTC [696] ERROR:  deadlock detected` |
+//! | a field of JSON or logfmt | `{"level":"error","msg":"no quorum"}`, `level=error msg="no quorum"` |
+//! | a letter: glog, etcd before 3.5 | `E1226 13:20:20.123456 4711 raft.cc:7] no quorum` |
 
 use crate::foreign::fields::{Token, Tokens, field};
 
