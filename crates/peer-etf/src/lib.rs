@@ -53,7 +53,7 @@ impl Term {
     /// Converts the term to a serde value.
     ///
     /// # Errors
-    /// Fails if the term cannot be deserialized as a `T`.
+    /// Fails if the term cannot be deserialized as a `T`, or if it is nested more than 128 levels deep.
     pub fn get<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
         let mut bytes = Vec::new();
         self.append(&mut bytes);
@@ -63,7 +63,8 @@ impl Term {
     /// Decodes a term from the bytes that Erlang's `term_to_binary` returns.
     ///
     /// # Errors
-    /// Fails if the bytes are not exactly one term, or if a compressed term expands to more than 64 MiB.
+    /// Fails if the bytes are not exactly one term, if the term is nested more than 512 levels deep, or if a compressed
+    /// term expands to more than 64 MiB.
     ///
     /// ```
     /// use peer::erlang::Term;
@@ -72,11 +73,13 @@ impl Term {
     /// assert_eq!(term.to_binary(), [131, 97, 5]);
     /// # Ok::<(), peer::erlang::InvalidTerm>(())
     /// ```
+    #[doc(alias = "binary_to_term")]
     pub fn from_binary(bytes: &[u8]) -> Result<Self, InvalidTerm> {
         Ok(Self::decode(&plain(bytes)?)?)
     }
 
     /// Encodes the term as the bytes that Erlang's `binary_to_term` reads.
+    #[doc(alias = "term_to_binary")]
     pub fn to_binary(&self) -> Vec<u8> {
         let mut bytes = vec![tag::VERSION];
         self.append(&mut bytes);

@@ -170,6 +170,11 @@ pub struct Reference {
 /// assert_eq!(term.get::<(Atom, u8, String)>()?.1, 17);
 /// # Ok::<(), peer::erlang::InvalidTerm>(())
 /// ```
+///
+/// # Limits
+///
+/// A call or a message fails with `is_codec` if a received value is nested more than 128 levels deep, if an atom has
+/// more than 255 characters, or if a map to be sent has a key twice.
 #[derive(Clone, PartialEq)]
 #[non_exhaustive]
 pub enum Term {
@@ -206,7 +211,7 @@ pub enum Term {
     Reference(Reference),
     /// A function, which only Erlang can call.
     Function(Vec<u8>),
-    /// A native record, from OTP 29 on. Older nodes cannot read it.
+    /// A native record, from OTP 29 on. An older node exits or disconnects if you send it one.
     Record {
         /// The module that defines the record, and the record's name.
         name: Box<(Atom, Atom)>,

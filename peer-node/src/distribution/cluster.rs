@@ -68,8 +68,10 @@ pub(super) struct Cluster {
 #[non_exhaustive]
 pub enum NodeEvent {
     /// A connection to the named node was established. OTP's `nodeup`.
+    #[doc(alias = "nodeup")]
     Up(Atom),
     /// The connection to a node is lost. OTP's `nodedown`.
+    #[doc(alias = "nodedown")]
     Down {
         /// The full name of the node.
         node: Atom,

@@ -23,6 +23,7 @@ use crate::term::{Atom, Pid, Reference, Term};
 /// server.reply(&caller, &(2 * number)).await?;
 /// # Ok(()) }
 /// ```
+#[doc(alias = "gen_server", alias = "GenServer")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller(pub(super) Pid, pub(super) Term);
 

@@ -48,13 +48,18 @@ use crate::term::{self, Atom, Pid, Reference};
 /// ```no_run
 /// use peer::erlang::{self, Erlang};
 /// use peer::prelude::*;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = erlang::node().start().await?;
-/// let _store = peer::start(StartOptions::new().name("store").erlang(Erlang::new().cluster(&node))).await?;
-/// let sum: u64 = node.call("store@localhost", "lists", "sum", &([1, 2, 3],)).await?;
-/// assert_eq!(sum, 6);
-/// # Ok(()) }
+///
+/// #[peer_test]
+/// async fn the_test_calls_the_store() -> peer::Result {
+///     let node = erlang::node().start().await?;
+///     let _store = ct_peer!({ name: "store", erlang: Erlang::new().cluster(&node) }).await?;
+///     let sum: u64 = node.call("store@localhost", "lists", "sum", &([1, 2, 3],)).await?;
+///     assert_eq!(sum, 6);
+///     Ok(())
+/// }
+/// # fn main() {}
 /// ```
+#[doc(alias = "net_kernel")]
 pub fn node() -> NodeOptions {
     NodeOptions {
         name: None,
@@ -108,6 +113,7 @@ impl NodeOptions {
 
     /// Sets the cookie, which all nodes of a cluster share. Anyone who knows the cookie can run any command on the
     /// Erlang nodes. The default is a random cookie.
+    #[doc(alias = "setcookie", alias = "set_cookie")]
     pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
         self.cookie = Some(cookie.into());
         self
@@ -115,6 +121,7 @@ impl NodeOptions {
 
     /// Registers the node with the EPMD at this port of the local machine. The machine's standard EPMD uses port 4369.
     /// By default, all nodes of this process share a private EPMD that stops when the last of them stops.
+    #[doc(alias = "ERL_EPMD_PORT")]
     pub fn epmd_port(mut self, port: u16) -> Self {
         self.epmd_port = Some(port);
         self
@@ -122,6 +129,7 @@ impl NodeOptions {
 
     /// Sets how long a connected node may be silent before it counts as lost. The actual time can differ by a quarter
     /// of this value. The default is 60 s, and the minimum is 4 s. OTP's `net_ticktime`.
+    #[doc(alias = "net_ticktime")]
     pub fn ticktime(mut self, ticktime: Duration) -> Self {
         self.ticktime = ticktime;
         self
@@ -235,6 +243,11 @@ impl std::fmt::Debug for NodeOptions {
 ///
 /// Operations connect to other nodes as needed, as in Erlang. A process can have several nodes.
 ///
+/// The node is hidden: on other nodes, `nodes(hidden)` lists it, but `nodes()` does not.
+///
+/// Unlike `Peer::send` and `Peer::cast`, which only print their errors, [`send`](Self::send) and [`cast`](Self::cast)
+/// return them. A message of more than 1 GiB is not sent, and receiving one ends the connection.
+///
 /// ```
 /// use peer::erlang::{self, Atom};
 /// # #[tokio::main] async fn main() -> peer::Result {
@@ -264,12 +277,14 @@ impl Drop for Node {
 
 impl Node {
     /// Waits up to 2 s until all queued messages have been written, and then stops the node. OTP's `net_kernel:stop/0`.
+    #[doc(alias = "net_kernel")]
     pub async fn stop(self) {
         // If another node is not reading, the wait times out, and the remaining messages to that node are discarded.
         let _ = io_thread::within(Deadline::after(LAST_WORDS), self.cluster.is_written()).await;
     }
 
     /// The full name, `name@host`. OTP's `node/0`.
+    #[doc(alias = "node")]
     pub fn name(&self) -> &Atom {
         &self.cluster.own.name
     }
@@ -277,6 +292,7 @@ impl Node {
     /// Returns the cookie. You need it to start an Erlang node without
     /// the option `peer::erlang::Erlang::cluster`. Note that other users of the machine can read a cookie that
     /// is passed on a command line.
+    #[doc(alias = "get_cookie")]
     pub fn cookie(&self) -> &str {
         &self.cluster.own.cookie
     }
@@ -291,6 +307,7 @@ impl Node {
     ///
     /// # Errors
     /// Fails if EPMD does not answer.
+    #[doc(alias = "net_adm")]
     pub async fn names(&self) -> Result<Vec<String>, Error> {
         self.cluster.names().await
     }
@@ -300,11 +317,13 @@ impl Node {
     /// # Errors
     /// Fails if the node is not running, has a different cookie, or refuses the connection. The error message names the
     /// cause.
+    #[doc(alias = "connect_node", alias = "net_kernel")]
     pub async fn connect(&self, node: &str) -> Result<(), Error> {
         self.cluster.connect(&Atom::new(node.to_owned())).await
     }
 
     /// Closes the connection to a node. Returns whether there was one. OTP's `disconnect_node/1`.
+    #[doc(alias = "disconnect_node")]
     pub fn disconnect(&self, node: &str) -> bool {
         self.cluster.disconnect(&Atom::new(node.to_owned()), "this node has disconnected")
     }
@@ -315,6 +334,7 @@ impl Node {
     }
 
     /// Whether a node answers. OTP's `net_adm:ping/1`.
+    #[doc(alias = "net_adm")]
     pub async fn ping(&self, node: &str) -> bool {
         let node = Atom::new(node.to_owned());
         let request = tuple(&[&atom("is_auth"), &atom(self.name().as_str())]);
@@ -341,6 +361,7 @@ impl Node {
     }
 
     /// Reports when any node connects or disconnects, from now on. OTP's `net_kernel:monitor_nodes/1`.
+    #[doc(alias = "net_kernel")]
     pub fn monitor_nodes(&self) -> NodeMonitor {
         self.cluster.monitor(None)
     }
@@ -353,6 +374,7 @@ impl Node {
     /// - The node is not connected ([`is_noconnection`](Error::is_noconnection)), or does not answer in time
     ///   ([`is_timeout`](Error::is_timeout)).
     /// - The result is not a `T` ([`is_codec`](Error::is_codec)).
+    #[doc(alias = "erpc", alias = "rpc")]
     pub fn call<T>(
         &self,
         node: &str,
@@ -368,6 +390,7 @@ impl Node {
     ///
     /// # Errors
     /// Fails if the node is unreachable, or if an argument cannot be encoded as an Erlang term.
+    #[doc(alias = "erpc", alias = "rpc")]
     pub async fn cast(
         &self,
         node: &str,
@@ -431,6 +454,7 @@ impl Node {
     }
 
     /// Creates an Erlang process on this node: a pid with a mailbox. OTP's `spawn/1`.
+    #[doc(alias = "spawn")]
     pub fn process(&self) -> Process {
         Process::new(self.cluster.clone())
     }

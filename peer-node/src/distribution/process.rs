@@ -92,6 +92,7 @@ impl Process {
     }
 
     /// The identifier of the process.
+    #[doc(alias = "self")]
     pub fn pid(&self) -> &Pid {
         &self.pid
     }
@@ -123,6 +124,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if no call arrives within `timeout`, or if its request is not a `T` ([`is_codec`](Error::is_codec)).
+    #[doc(alias = "handle_call", alias = "gen_server", alias = "GenServer")]
     pub async fn receive_call<T: DeserializeOwned>(&mut self, timeout: Duration) -> Result<(Caller, T), Error> {
         let is_call = |event: &Event| match event {
             Event::Message(message) => matches!(Request::read(message), Request::Call { .. }),
@@ -138,6 +140,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if the caller's node is unreachable, or if the answer cannot be encoded as an Erlang term.
+    #[doc(alias = "gen_server", alias = "GenServer")]
     pub async fn reply<T: Serialize + ?Sized>(&self, caller: &Caller, answer: &T) -> Result<(), Error> {
         let reply = caller.reply(&self.pid, &encode(answer)?);
         self.cluster.reach(&reply.node).await?;
@@ -157,6 +160,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if no signal arrives within `timeout`.
+    #[doc(alias = "trap_exit")]
     pub async fn signal(&mut self, timeout: Duration) -> Result<Signal, Error> {
         let is_signal = |event: &Event| matches!(event, Event::Exit { .. } | Event::Down { .. });
         let event = self.next(Deadline::of_user(timeout), is_signal).await;
@@ -254,6 +258,7 @@ impl Process {
     ///
     /// # Errors
     /// Fails if the reason cannot be encoded as an Erlang term.
+    #[doc(alias = "exit")]
     pub fn end<T: Serialize + ?Sized>(self, reason: &T) -> Result<(), Error> {
         self.cluster.end(&self.pid, &encode(reason)?);
         Ok(())

@@ -49,6 +49,9 @@ const STARTER: &str = "erl_child_setup";
 ///
 /// Needs the feature `erlang`.
 ///
+/// Use it in a `#[remote]` function to reach the other nodes of the cluster, for example with
+/// [`Node::call`](crate::erlang::Node::call).
+///
 /// ```
 /// assert!(peer::erlang::own_node().is_none());
 /// ```

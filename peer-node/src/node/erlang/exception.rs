@@ -31,6 +31,7 @@ pub(super) struct Raise {
 ///     format!("account {number}")
 /// }
 /// ```
+#[doc(alias = "throw")]
 pub fn raise(class: Class, reason: &impl Serialize) -> ! {
     let reason = Term::new(reason).unwrap_or_else(|error| Term::Binary(error.to_string().into_bytes()));
     // Use `resume_unwind`, which skips the panic hook. This is not a panic to report, because the Erlang caller handles

@@ -13,17 +13,71 @@ use peer_node::distribution::{Member, Node};
 /// later.
 ///
 /// [`Peer::apply`](crate::Peer::apply) calls the node's functions, and [`Peer::eval`](crate::Peer::eval) evaluates
-/// source code. All other operations work as they do for Rust nodes. In OTP, every peer is such a node.
+/// source code. The node's log is part of its output. `call`, `barrier` and `everywhere` work only between Rust nodes.
+/// Other operations, and start options such as `name`, `env` and `own_dir`, work as they do for Rust nodes. The option
+/// `args` is what `init:get_plain_arguments()` returns. In OTP, every peer is such a node.
 ///
 /// ```no_run
 /// use peer::erlang::Erlang;
 /// use peer::prelude::*;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = peer::start(StartOptions::new().erlang(Erlang::new())).await?;
-/// let sum: u64 = node.apply("lists", "sum", ([1, 2, 3],)).await?;
-/// assert_eq!(sum, 6);
-/// # node.stop().await?; Ok(()) }
+///
+/// #[peer_test]
+/// async fn a_list_has_a_sum() -> peer::Result {
+///     let node = ct_peer!({ erlang: Erlang::new() }).await?;
+///     let sum: u64 = node.apply("lists", "sum", ([1, 2, 3],)).await?;
+///     assert_eq!(sum, 6);
+///     Ok(())
+/// }
+/// # fn main() {}
 /// ```
+///
+/// # Settings that `peer` adds
+///
+/// Relative paths in these options start at the working directory of the test. A node on this machine gets these
+/// settings:
+///
+/// | setting | when | to change it |
+/// |---|---|---|
+/// | one scheduler of each kind, no busy waiting, and `-boot no_dot_erlang`, so that `~/.erlang` has no effect | without `exec` | set the flag in [`flags`](Self::flags), `vm.args`, `ERL_AFLAGS` or `ERL_FLAGS` |
+/// | `ERL_CRASH_DUMP`, a file of the test | always | the option `env` |
+/// | `inet_dist_use_interface`, the address of its host | distributed | set it in `flags` or in a configuration file |
+/// | `ERL_EPMD_PORT` and `-start_epmd false`, so that it neither uses nor starts the machine's EPMD | distributed | [`cluster`](Self::cluster) with `erlang::node().epmd_port(..)` |
+/// | `HOME`, a directory with the cookie | distributed | the option `env`; `init:get_argument(home)` still returns that directory |
+///
+/// The start of a distributed node fails if an `ERL_EPMD_PORT` in `env`, or a `-setcookie`, conflicts with its cluster.
+///
+/// # Failures
+///
+/// - An exception of a function is an error of the call, with an [`exception`](crate::Error::exception). A report shows
+///   it as the node does. For `error:undef` and `error:badarg`, `is_undef` and `is_badarg` are true.
+/// - If the node crashes, the report has the first line of its crash dump, and says where the dump is.
+/// - If a test fails by a time-out, its report shows the Erlang stack of each unanswered call, and of the processes
+///   that the call waits for. It follows 8 calls, and 8 processes for each. It says "monitors" where the monitors of a
+///   process leave open which one it waits for. This needs the default feature `stacks`.
+/// - A reply beyond the option `frame_limit` fails with `is_too_large`. A larger message or print is dropped, with a
+///   note in the output.
+///
+/// # Behind ssh or docker
+///
+/// The option `exec` replaces `erl`, as in the manual of OTP's `peer`. Erlang must be installed at the other end.
+///
+/// | where | options |
+/// |---|---|
+/// | another host | `erlang: Erlang::new(), exec: ("ssh", ["another_host", "erl"])` |
+/// | a container whose entry point is `erl` | `erlang: Erlang::new().distributed(), exec: ("docker", ["run", "--rm", "-i", "-h", "one", "lambda"])` |
+///
+/// Such a node uses standard I/O as its connection, and ends when that closes. [`release`](Self::release),
+/// [`cookie`](Self::cookie) and [`cluster`](Self::cluster) are refused. For [`elixir`](Self::elixir), add the Elixir
+/// directories of that host with [`pa`](Self::pa).
+///
+/// - [`distributed`](Self::distributed) passes `-sname` or `-name`. The node listens on all interfaces by default, and
+///   only on loopback with `host: "localhost"`. Two containers with the same cookie can connect.
+/// - If no EPMD runs there, `erl` starts one. That daemon listens on all interfaces, and outlives the test on an ssh
+///   host.
+/// - Prefer the file `~/.erlang.cookie` there. Reports hide the value of `-setcookie`, but `ps` shows it.
+/// - `ssh` gets `ControlMaster=no`, also for its jump hosts, because a shared connection would end with the peer.
+/// - For `ssh`, `flags` and `args` are quoted for the remote shell, unless you set `post_process_args`.
+#[doc(alias = "erl", alias = "beam")]
 #[derive(Clone, Default, PartialEq, Eq)]
 #[must_use = "options do nothing until a peer starts with them"]
 pub struct Erlang {
@@ -41,13 +95,15 @@ pub struct Erlang {
 
 impl Erlang {
     /// Creates the options for a node that runs the `erl` found in `PATH`.
+    ///
+    /// If that `erl` is a shim of asdf or mise, the shims select Erlang and Elixir as they do in a shell.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Starts Elixir in the node, using the `elixir` found in `PATH`. [`Peer::eval`](crate::Peer::eval) then evaluates
-    /// Elixir code, and exceptions are formatted as in Elixir. [`Peer::apply`](crate::Peer::apply) accepts module names
-    /// without the `Elixir.` prefix, such as `"Enum"`.
+    /// Starts Elixir in the node: that of the [`release`](Self::release), or else the `elixir` found in `PATH`.
+    /// [`Peer::eval`](crate::Peer::eval) then evaluates Elixir code, and exceptions are formatted as in Elixir.
+    /// [`Peer::apply`](crate::Peer::apply) accepts module names without the `Elixir.` prefix, such as `"Enum"`.
     pub fn elixir(mut self) -> Self {
         self.is_elixir = true;
         self.app("elixir").app("logger")
@@ -59,7 +115,12 @@ impl Erlang {
         self
     }
 
-    /// Starts an application and its dependencies before the node counts as started.
+    /// Starts an application and its dependencies before the node counts as started. If the application ends, so does
+    /// the node.
+    ///
+    /// The application's `.app` file, which `mix compile` writes, must be in the code path: see [`pa`](Self::pa). Do
+    /// not start a supervisor with `apply` or `eval` instead, because it would end with the call.
+    #[doc(alias = "ensure_all_started")]
     pub fn app(mut self, name: impl Into<String>) -> Self {
         self.apps.push(name.into());
         self
@@ -73,17 +134,39 @@ impl Erlang {
     }
 
     /// Uses the `erl` of the Erlang installation in `directory`, such as `/opt/otp-27`.
+    ///
+    /// To select a version by its number instead, use [`StartOptions::release`](crate::StartOptions::release). It
+    /// searches `PATH`, and behind the directory `shims` of asdf or mise it finds all installed versions.
     pub fn install(mut self, directory: impl Into<PathBuf>) -> Self {
         self.install = Some(directory.into());
         self
     }
 
-    /// Boots the release that `mix release` or `rebar3 release` has built in `directory`. The node uses the release's
-    /// applications and configuration: `sys.config`, `vm.args`, `env.sh` and `config/runtime.exs`. The node's name and
-    /// cookie come from the test, not from the release.
+    /// Boots the release that `mix release` or `rebar3 release` has built in `directory`. The start returns when all
+    /// applications of the release run. If one of them fails, the start fails and says why. Modules load on demand.
     ///
     /// Do not confuse this method with [`StartOptions::release`](crate::StartOptions::release), which selects a version
     /// of OTP.
+    ///
+    /// # Configuration
+    ///
+    /// The node gets its configuration as from the start script of the release:
+    ///
+    /// | source | notes |
+    /// |---|---|
+    /// | `sys.config`, `config/runtime.exs` | each node has its own copy |
+    /// | `vm.args` | [`flags`](Self::flags) overrides it |
+    /// | `env.sh` | runs before each start, for at most 30 s; the option `env` overrides the variables that it sets |
+    /// | `sys.config.src`, `vm.args.src` | `${NAME}` and `${NAME:-default}` are replaced |
+    /// | `RELEASE_NAME`, `RELEASE_VSN`, `RELEASE_ROOT`, `RELEASE_NODE`, `RELEASE_TMP` | are set |
+    ///
+    /// The test names, connects and supervises the node, so these parts of `vm.args` and `env.sh` do not apply:
+    ///
+    /// - the flags `-name`, `-sname`, `-setcookie`, `-proto_dist`, `-epmd_module`, `-erl_epmd_port`, `-start_epmd`,
+    ///   `-no_epmd`, `-dist_listen`, `-heart`, `-detached`, `-noinput`, `-noshell`, `-nouser` and `-user`
+    /// - the kernel parameters `inet_dist_listen_min`, `inet_dist_listen_max`, `inet_dist_use_interface` and
+    ///   `erl_epmd_node_listen_port`
+    /// - the variables `ERL_EPMD_PORT` and `ERL_CRASH_DUMP`
     pub fn release(mut self, directory: impl Into<PathBuf>) -> Self {
         self.release = Some(directory.into());
         self
@@ -99,13 +182,16 @@ impl Erlang {
     /// ```no_run
     /// use peer::erlang::{self, Atom, Erlang};
     /// use peer::prelude::*;
-    /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let cluster = erlang::node().start().await?;
-    /// let options = StartOptions::new().name("store").erlang(Erlang::new().cluster(&cluster));
-    /// let store = peer::start(options).await?;
-    /// assert!(cluster.ping("store@localhost").await);
-    /// assert_eq!(store.apply::<Atom, _>("erlang", "node", ()).await?, "store@localhost");
-    /// # store.stop().await?; Ok(()) }
+    ///
+    /// #[peer_test]
+    /// async fn the_store_joins() -> peer::Result {
+    ///     let cluster = erlang::node().start().await?;
+    ///     let store = ct_peer!({ name: "store", erlang: Erlang::new().cluster(&cluster) }).await?;
+    ///     assert!(cluster.ping("store@localhost").await);
+    ///     assert_eq!(store.apply::<Atom, _>("erlang", "node", ()).await?, "store@localhost");
+    ///     Ok(())
+    /// }
+    /// # fn main() {}
     /// ```
     pub fn cluster(mut self, node: &Node) -> Self {
         self.cluster = Some(node.member());
@@ -128,6 +214,7 @@ impl Erlang {
     /// assert_eq!(erlang.to_string(), "Erlang.cookie(..)");
     /// # Ok::<(), std::io::Error>(())
     /// ```
+    #[doc(alias = "setcookie")]
     pub fn cookie(mut self, cookie: impl Into<String>) -> Self {
         self.cookie = Some(cookie.into());
         self
@@ -145,6 +232,23 @@ impl Erlang {
     /// // Starts `store@localhost`.
     /// let options = peer::StartOptions::new().name("store").erlang(Erlang::new().distributed());
     /// ```
+    ///
+    /// # Names
+    ///
+    /// Every peer has a name. So, unlike in OTP, `name` alone does not make a node distributed: its `node()` is
+    /// `nonode@nohost`, and `name`, `host` and `longnames` only label it in reports. With this method,
+    /// [`cookie`](Self::cookie), [`cluster`](Self::cluster) or `Connection::Distribution`, they make its node name,
+    /// which [`Peer::node`](crate::Peer::node) returns:
+    ///
+    /// | options | node name | listens on |
+    /// |---|---|---|
+    /// | `name: "db"` | `db@localhost` | 127.0.0.1 |
+    /// | `name: "db", longnames: true` | `db@127.0.0.1` | 127.0.0.1 |
+    /// | `name: "db", host: "127.0.0.2"` | `db@127.0.0.2` | that address, which must belong to this machine |
+    ///
+    /// The `name` may then contain only ASCII letters, digits, `_` and `-`. As in OTP, nodes with long names do not
+    /// connect to nodes with short names.
+    #[doc(alias = "sname")]
     pub fn distributed(mut self) -> Self {
         self.is_distributed = true;
         self

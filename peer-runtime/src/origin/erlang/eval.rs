@@ -31,11 +31,14 @@ const EVAL: &str = "eval";
 /// ```no_run
 /// use peer::erlang::{Atom, Erlang};
 /// use peer::prelude::*;
-/// # use std::time::Duration;
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = peer::start(StartOptions::new().erlang(Erlang::new())).await?;
-/// let _: Atom = node.eval("timer:sleep(7000)").timeout(Duration::from_secs(10)).await?;
-/// # node.stop().await?; Ok(()) }
+///
+/// #[peer_test]
+/// async fn a_slow_function_returns() -> peer::Result {
+///     let node = ct_peer!({ erlang: Erlang::new() }).await?;
+///     let _: Atom = node.eval("timer:sleep(7000)").timeout(Duration::from_secs(10)).await?;
+///     Ok(())
+/// }
+/// # fn main() {}
 /// ```
 #[must_use = "the code is not evaluated until this is awaited"]
 pub struct Eval<R> {
