@@ -103,6 +103,86 @@ pub use {
 };
 
 /// Erlang's terms, and this process as a node of an Erlang cluster. Needs the feature `erlang`.
+///
+/// With this feature, Erlang can call the `#[remote]` functions of a server, and OTP's `peer` module or Common Test's
+/// `?CT_PEER` can start the server instead of `erl`. This works with OTP 25 and later. The server accepts calls from
+/// `enter` on.
+///
+/// # Errors
+///
+/// | in Rust | in Erlang |
+/// |---|---|
+/// | [`raise`](crate::erlang::raise) with `Class::Throw` | `throw:Reason`; `Class::Error` and `Class::Exit` raise the other classes |
+/// | `panic!("no tea")` | `error:{rust_panic, <<"no tea">>}`; the top of the stack has the file and the line |
+/// | a function returns `Err(reason)` of a `Result<T, E>` | the value `{error, Reason}` |
+/// | a function returns an error of `peer::Result` | `error:{peer, Text}` |
+/// | there is no such function, or it has another number of arguments | `error:undef` |
+/// | an argument has another type | `error:badarg` |
+/// | a result over distribution has 512 MiB or more | the call's process exits with `system_limit` |
+///
+/// `peer:call` raises these exceptions. `erpc:call` wraps errors, as it does for all nodes, so match `error:{exception,
+/// Reason, Stack}`. For `undef` and `badarg`, the output of the server says why.
+///
+/// # Functions
+///
+/// A server that Erlang has started also has the functions that OTP and Common Test call in every node, such as
+/// `erlang:node/0`, `erlang:halt/1`, `os:getpid/0`, `init:stop/0`, `io:format/2` and `application:get_env/2`.
+///
+/// - It cannot run Erlang code: a closure raises `error:{badfun, Closure}`, and `code:load_binary/3` raises
+///   `error:undef`.
+/// - A module cannot have two functions with the same name, even with different numbers of arguments.
+/// - An exit signal ends the process of a spawned function for its links and monitors, but the Rust function still runs
+///   to its end.
+///
+/// # The connection
+///
+/// | option of OTP's `peer` | the server is |
+/// |---|---|
+/// | no `connection` | a hidden node of the test's cluster; `erpc`, `rpc` and `spawn` work, but `peer:call` does not |
+/// | `connection => standard_io`, or a port | in the cluster only if it has a `name`, as `?CT_PEER` gives it; `peer:call`, `peer:cast` and `peer:send` work |
+///
+/// The server ends when its control connection ends: after `peer:stop`, and when the test case or Erlang itself ends.
+///
+/// # If a start fails
+///
+/// | Common Test shows | cause |
+/// |---|---|
+/// | `{exec,false}` | the option is `exec => os:getenv(..)`, and that variable is not set |
+/// | `enoent` | there is no such file: run `cargo build` |
+/// | `timeout` | the program does not call `enter`, or ends before it does; or it needs `PEER_OTP` |
+///
+/// The server looks at its parent processes to find out whether Erlang has started it. Behind `ssh` or `docker`, Erlang
+/// is not among them, so `main` runs as in production unless the variable `PEER_OTP` is set:
+///
+/// ```text
+/// Docker = os:find_executable("docker"),
+/// Exec = {Docker, ["run", "-i", "--rm", "--env=PEER_OTP=1", "mydb", "/mydb"]},
+/// {ok, Peer, _} = peer:start_link(#{exec => Exec, connection => standard_io}).
+/// ```
+///
+/// # Flags of `erl`
+///
+/// The server reads these flags from its arguments, `ERL_AFLAGS`, `ERL_FLAGS`, `ERL_ZFLAGS` and `-args_file`. Its
+/// `main` receives all other arguments.
+///
+/// | flag | effect |
+/// |---|---|
+/// | `-sname`, `-name` | the node name; `-name` adds the domain from the origin's name, `/etc/resolv.conf`, the host name or `/etc/hosts` |
+/// | `-setcookie Cookie`, `-setcookie Node Cookie`, `-nocookie` | the cookie; the default is in `~/.erlang.cookie` or `~/.config/erlang/.erlang.cookie`, and the first node creates it |
+/// | `-kernel` | `net_ticktime`, `inet_dist_listen_min`, `inet_dist_listen_max`, `inet_dist_use_interface`, `erl_epmd_node_listen_port` and `start_distribution` apply |
+/// | `-erl_epmd_port`, `-dist_listen`, `-env`, `-extra` | as for `erl` |
+/// | `-no_epmd`, another `-proto_dist` or `-epmd_module`, the name `undefined` | the start of a named node fails |
+/// | `-pa`, `-pz`, `-hidden`, `-connect_all`, `-start_epmd`, `-detached`, `-noinput`, `-noshell` | none |
+///
+/// The server differs from `erl` in these points:
+///
+/// - It does not start EPMD, which would outlive the test and listen on all interfaces. For a named peer of an origin
+///   that is not distributed, run `epmd -daemon` first.
+/// - If its host is a loopback address, it listens only there. Otherwise it listens on all interfaces, like `erl`. Set
+///   `host => "localhost"` to keep it private, or `-kernel inet_dist_use_interface any` to open it.
+/// - It does not read `-config` files. Pass kernel parameters as flags.
+/// - Of several `-setcookie` flags, the last one in its arguments counts.
+/// - It is always hidden, but its own `nodes()` lists all connected nodes.
 #[cfg(all(unix, feature = "erlang"))]
 pub mod erlang {
     pub use peer_etf::{Atom, Charlist, InvalidTerm, NoneAsNil, Pairs, Pid, Reference, Term};
