@@ -31,8 +31,46 @@
 //! example has `peer::node::name()` or `peer::mailbox(..)`, a server writes `peer_node::name()` or
 //! `peer_node::mailbox(..)`.
 //!
-//! On Windows, the crate compiles to stubs, which behave as if the process were not a node. There are no stubs for
-//! barriers.
+//! This crate has no `priv_dir` and no `free_port`: let the test pass paths and ports as arguments.
+//!
+//! # In a server that a test has started
+//! Synchronous remote functions run on threads of this crate. Async ones run on its own tokio runtime, not on that of
+//! the server, and so do the tasks that they spawn.
+//!
+//! `ps` shows the extra argument `--peer-node=1:main`. `std::env::args()` does not contain it.
+//!
+//! The server may redirect or close its standard descriptors, and install its own signal handlers. If it closes all
+//! descriptors, as some daemons do, it closes its control connection and its test fails. Start such a server with the
+//! option `program`. With `Connection::Tcp`, the test may pass instead if another process, such as a child, keeps the
+//! server's output open.
+//!
+//! # In production
+//! A server contains the same code of this crate under `cargo test` as in production, and no function of the C library
+//! is replaced. There are two differences. The tests may enable the feature `erlang`. And as with any dev-dependency,
+//! cargo enables more features of the libraries that the server shares with `peer`, such as tokio.
+//!
+//! The `#[remote]` functions stay in the executable, and a caller that controls the server's arguments and standard
+//! input can call them. The page "Ship a server with `peer-node`" of the book says when to leave this crate out.
+//!
+//! An executable can contain only one copy of this crate. `cargo tree --duplicates` shows whether its crates take it
+//! from different paths or git revisions.
+//!
+//! # A server that starts peers
+//! A server that needs `peer::start`, `priv_dir` or `free_port` can depend on `peer` instead, with
+//! `default-features = false` and the feature `node`. It then writes `peer::node::enter` and `peer::remote`. Otherwise
+//! prefer this crate, for three reasons:
+//!
+//! - If the same package has `peer` as a dev-dependency, the server that `cargo test` builds contains the test harness.
+//!   With the feature `faults`, it also has `peer`'s own `connect` and `bind`. So it is not the executable that you
+//!   ship.
+//! - A caller that controls the arguments and the standard input of the server can start any program with its rights.
+//! - It takes longer to build.
+//!
+//! # Windows
+//! On Windows, the crate compiles to stubs, which behave as if the process were not a node: [`enter`] does nothing, and
+//! a receive fails. A server can use the functions for nodes, `#[remote]`, `Result`, `Address::send` and
+//! `mailbox(..).recv()`. Put barriers and all other uses behind `#[cfg(unix)]`. The same holds for `peer` with the
+//! feature `node`.
 //!
 //! # Features
 //! - `erlang`: adds the module `erlang`, and lets an Erlang node start this server as its peer. The feature `erlang` of

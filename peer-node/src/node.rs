@@ -48,6 +48,9 @@ pub fn has_not_entered() -> bool {
 /// Call this function in the first line of main, in an executable that is started with the option `exec`. Main
 /// continues to run concurrently with the node. When main returns, the process ends. Dropping the result does nothing.
 ///
+/// The node counts as started before the server listens. So either use [`enter_booting`], or give the server the start
+/// option `ready`, such as `Ready::Tcp(port)`.
+///
 /// ```
 /// let _node = peer::node::enter(); // this process is not a node: nothing happens
 /// assert!(!peer::node::is_node());
@@ -168,7 +171,7 @@ pub fn addr(port: u16) -> SocketAddr {
 /// #[remote]
 /// fn arguments() -> Vec<OsString> { peer::node::args() }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(StartOptions::new().args(["", "a b", "\"\n"])).await?;
+/// let peer = ct_peer!({ args: ["", "a b", "\"\n"] }).await?;
 /// assert_eq!(peer.call(arguments, ()).await?, ["", "a b", "\"\n"]);
 /// # peer.stop().await?; Ok(()) }
 /// ```
@@ -200,7 +203,7 @@ pub fn origin() -> Option<Origin> {
 ///     }
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// peer.cast(report, (40,));
 /// assert_eq!(mailbox::<u32>("progress").recv().await?, 40);
 /// # peer.stop().await?; Ok(()) }
@@ -218,7 +221,7 @@ impl Origin {
     /// #[remote]
     /// fn whose() -> Option<String> { Some(peer::node::origin()?.name()) }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// assert_eq!(peer.call(whose, ()).await?, Some(peer::node::name()));
     /// # peer.stop().await?; Ok(()) }
     /// ```

@@ -105,8 +105,8 @@ pub trait BarrierGate: Send + Sync {
 
 /// A `'static` future that waits at a barrier. The caller arrives at the barrier when the future is first polled.
 ///
-/// [`peer::barrier`](crate::barrier) and `Peer::barrier` create this future. It waits up to 30
-/// s, unless [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
+/// [`peer::barrier`](crate::barrier) and `Peer::barrier` create this future. It waits up to 30 s, unless
+/// [`timeout`](Self::timeout) sets another limit. Dropping the future withdraws the arrival.
 ///
 /// The wait ends when all participants have arrived. The barrier can then be used again. Participants are the origin
 /// and all nodes of the scope that are running or booting. So the barrier also waits for a node that starts while
@@ -134,7 +134,7 @@ pub trait BarrierGate: Send + Sync {
 ///     peer::barrier("loaded").await.map_err(|error| error.to_string())
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peers = [peer::start(()).await?, peer::start(()).await?];
+/// let peers = [ct_peer!().await?, ct_peer!().await?];
 /// let calls = peers.each_ref().map(|peer| tokio::spawn(peer.call(load, (1_000,))));
 /// let loaded: peer::Barrier = peer::barrier("loaded");
 /// loaded.timeout(Duration::from_secs(10)).await?; // both have loaded
@@ -185,7 +185,7 @@ impl Barrier {
     ///     peer::barrier("elected").parties(2).await.map_err(|error| error.to_string())
     /// }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let [leader, _other] = [peer::start(()).await?, peer::start(()).await?];
+    /// let [leader, _other] = [ct_peer!().await?, ct_peer!().await?];
     /// leader.cast(elected, ());
     /// peer::barrier("elected").parties(2).await?; // the leader and this process
     /// # leader.stop().await?; _other.stop().await?; Ok(()) }

@@ -24,7 +24,7 @@ use peer_base::util::threads;
 ///
 /// impl Drop for Server {
 ///     fn drop(&mut self) {
-///         let _ = peer::block_on(self.0.kill());
+///         let _ = peer::block_on(self.0.stop());
 ///     }
 /// }
 ///

@@ -222,13 +222,16 @@ impl Mailboxes {
 /// All `Mailbox` values with the same name in the same scope receive from the same queue. A message stays in the queue
 /// until it is received, even if it arrives before the mailbox is opened.
 ///
+/// A queue holds at most 65,536 messages and 256 MiB. In a full queue, each new message replaces the oldest one, and
+/// the console says so.
+///
 /// ```
 /// use peer::prelude::*;
 /// #[remote]
 /// fn greet(to: peer::Address<String>) { to.send(&"hello".to_owned()); }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let replies = mailbox::<String>("replies");
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// peer.call(greet, (replies.address(),)).await?;
 /// assert_eq!(replies.recv().await?, "hello");
 /// # peer.stop().await?; Ok(()) }
@@ -252,7 +255,8 @@ impl<T> Mailbox<T> {
 }
 
 impl<T: DeserializeOwned> Mailbox<T> {
-    /// Waits for the next message, at most 5 s.
+    /// Waits for the next message, at most 5 s. A call has the same limit, so give the call of a remote function that
+    /// waits for messages a longer one.
     ///
     /// # Errors
     /// - `is_timeout`: no message arrived in time.

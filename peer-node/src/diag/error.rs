@@ -24,7 +24,7 @@ pub use exception::{Class, Exception};
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// let error = peer.apply::<u64, _>("nobody", "home", ()).await.unwrap_err();
 /// assert!(error.is_undef());
 /// assert!(error.to_string().contains("nobody::home"));
@@ -202,11 +202,12 @@ impl Error {
     /// #[remote]
     /// async fn never() { std::future::pending().await }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// let error = peer.call(never, ()).timeout(Duration::from_millis(10)).await.unwrap_err();
     /// assert!(error.is_timeout());
     /// # peer.stop().await?; Ok(()) }
     /// ```
+    #[doc(alias = "timeout")]
     pub fn is_timeout(&self) -> bool {
         match &self.0.kind {
             ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
@@ -223,7 +224,7 @@ impl Error {
     /// #[remote]
     /// fn elect() { panic!("no quorum") }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// let error = peer.call(elect, ()).await.unwrap_err();
     /// assert!(error.is_panic() && error.to_string().contains("no quorum"));
     /// # peer.stop().await?; Ok(()) }
@@ -248,7 +249,7 @@ impl Error {
     /// #[remote]
     /// fn port(text: String) -> peer::Result<u16> { Ok(text.parse()?) }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// assert_eq!(peer.call(port, ("80".to_owned(),)).await?, 80);
     /// let error = peer.call(port, ("http".to_owned(),)).await.unwrap_err();
     /// assert!(error.is_returned() && error.to_string().contains("invalid digit"));
@@ -274,11 +275,13 @@ impl Error {
     }
 
     /// Whether the node does not have the function. OTP's `undef`.
+    #[doc(alias = "undef")]
     pub fn is_undef(&self) -> bool {
         self.0.kind == ErrorKind::Undef || self.is_erlang_error("undef")
     }
 
     /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
+    #[doc(alias = "badarg")]
     pub fn is_badarg(&self) -> bool {
         self.0.kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
@@ -295,17 +298,21 @@ impl Error {
     }
 
     /// Whether the OTP release that `StartOptions::release` requests is not installed. Common Test's `not_available`.
+    #[doc(alias = "not_available")]
     pub fn is_not_available(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NotAvailable)
     }
 
     /// Whether the node was not connected, because it was booting, stopping or down. OTP's `noconnection`. Also true if
     /// a wait at a mailbox or a barrier failed because the scope ended.
+    #[doc(alias = "noconnection")]
     pub fn is_noconnection(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended))
     }
 
-    /// Whether the peer had already been stopped, or had ended. OTP's `noproc`.
+    /// Whether the peer had already been stopped, or had ended. [`is_noconnection`](Self::is_noconnection) is then
+    /// true, too. OTP's `noproc`.
+    #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
         matches!(self.0.kind, ErrorKind::NoProcess(_))
     }
@@ -316,11 +323,12 @@ impl Error {
     /// ```
     /// # use peer::prelude::*;
     /// # #[tokio::main] async fn main() {
-    /// let error = peer::start(StartOptions::new().exec(("sh", ["-c", "exit 3"]))).await.unwrap_err();
+    /// let error = ct_peer!({ exec: ("sh", ["-c", "exit 3"]) }).await.unwrap_err();
     /// assert!(error.is_boot_failed());
     /// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
     /// # }
     /// ```
+    #[doc(alias = "boot_failed")]
     pub fn is_boot_failed(&self) -> bool {
         matches!(self.0.kind, ErrorKind::BootFailed { .. })
     }
@@ -348,7 +356,7 @@ impl Error {
 
     /// If the operation failed because the node is down, returns why the node went down.
     ///
-    /// See [`node::halt`](crate::node::halt) for an example.
+    /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
         match &self.0.kind {
             ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {

@@ -10,11 +10,16 @@ use std::time::SystemTime;
 /// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
 /// `?`.
 ///
+/// A report shows the first `?` in a function that returns `peer::Result`. If a helper returns another type, the report
+/// shows which line of the test called it. If the test itself returns another `Result` type, the report shows only the
+/// line of the test.
+///
 /// `Failure` itself does not implement `std::error::Error`. This allows a conversion to `Failure` from every type that
 /// implements that trait.
 ///
-/// In a test with nodes, the conversion blocks briefly while the test records the state of its nodes. So avoid `Failure` for
-/// errors that a loop handles and retries.
+/// In a test with nodes, the conversion blocks briefly while the test records the state of its nodes. That happens even
+/// if the code handles the error afterwards, so that a report can tell causes from consequences. So a helper that often
+/// fails, for example in a retry loop, should return another type, such as `io::Result` or `Result<T, peer::Error>`.
 ///
 /// ```
 /// fn parse() -> peer::Result<u32> {

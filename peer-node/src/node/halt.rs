@@ -82,9 +82,9 @@ pub(super) fn has_main() {
 /// #[remote]
 /// fn give_up() { peer::node::halt(3) }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
-/// let error = peer.call(give_up, ()).await.unwrap_err();
-/// assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
+/// let peer = ct_peer!().await?;
+/// peer.cast(give_up, ());
+/// assert_eq!(peer.gone().await, Reason::Exited(3));
 /// # Ok(()) }
 /// ```
 pub fn halt(status: i32) -> ! {
@@ -147,7 +147,7 @@ fn end_group() {
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let notes = mailbox::<String>("notes");
-/// let peer = peer::start(StartOptions::new().shutdown(Shutdown::Graceful(Duration::from_secs(5)))).await?;
+/// let peer = ct_peer!({ shutdown: Shutdown::Graceful(Duration::from_secs(5)) }).await?;
 /// peer.call(prepare, (notes.address(),)).await?;
 /// peer.stop().await?;
 /// assert_eq!(notes.recv().await?, "flushed");

@@ -12,11 +12,16 @@ use crate::util::setting;
 /// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a time-out accepts
 /// this value.
 ///
+/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `call_all`, `try_call_all` and `recv`
+/// have variants that end in `_within`. `eventually` has no default, and always takes a limit. The `timetrap` of the
+/// test applies in addition to all of these.
+///
 /// ```
 /// use peer::prelude::*;
 /// let options = StartOptions::new().wait_boot(WaitBoot::For(peer::UNLIMITED));
 /// assert!(format!("{options}").contains("unlimited"));
 /// ```
+#[doc(alias = "infinity")]
 pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.

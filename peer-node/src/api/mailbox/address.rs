@@ -36,7 +36,7 @@ impl Target {
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// peer.send("inbox", 7_u32);
 /// let elsewhere = mailbox::<u32>("here").address();
 /// peer.send(&elsewhere, 7_u32);
@@ -81,6 +81,7 @@ impl<T> From<Address<T>> for Recipient {
 /// assert_eq!(inbox.recv().await?, "hello");
 /// # Ok(()) }
 /// ```
+#[doc(alias = "pid")]
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Address<T> {

@@ -58,7 +58,7 @@ impl fmt::Display for Class {
 /// use peer::erlang::{Atom, Class, Erlang};
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let node = peer::start(StartOptions::new().erlang(Erlang::new())).await?;
+/// let node = ct_peer!({ erlang: Erlang::new() }).await?;
 /// let error = node.apply::<(), _>("erlang", "throw", (Atom::new("enough"),)).await.unwrap_err();
 /// let exception = error.exception().expect("the function raised one");
 /// assert_eq!(exception.class(), Class::Throw);

@@ -22,7 +22,7 @@ pub const REMOTE_BACKTRACE: &str = "remote backtrace:";
 /// #[remote]
 /// fn divide(a: u32, b: u32) -> u32 { a / b }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// let error = peer.call(divide, (1, 0)).await.unwrap_err();
 /// let panic = error.panic().expect("the function panicked");
 /// assert_eq!(panic.message(), "attempt to divide by zero");

@@ -34,7 +34,7 @@ use crate::term;
 ///     Ok(answers)
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = peer::ct_peer!().await?;
 /// assert_eq!(ask(&[peer.clone()], double, 2).await?, [4]);
 /// # peer.stop().await?; Ok(()) }
 /// ```
