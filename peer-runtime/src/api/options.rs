@@ -39,6 +39,10 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 
 /// The options for starting a peer. Each option has a default, and a setter method of the same name.
 ///
+/// Each setter is also a key of `ct_peer!({ key: value })`, which is the usual way to set options. Build a
+/// `StartOptions` value to reuse options, to compute them, or to start from a `std::process::Command`, and pass it as
+/// `ct_peer!(options)`.
+///
 /// Mirrors OTP's `start_options()`, with two differences: the default control connection is standard I/O, and a peer
 /// always has a name, by default a [random one](crate::random_name).
 ///
@@ -49,12 +53,21 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// #[remote]
 /// fn arguments() -> Vec<std::ffi::OsString> { peer::node::args() }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let options = StartOptions::new().name(peer::random_name("store")).args(["--shard", "3"]);
-/// let peer = peer::start(options).await?;
+/// let options = StartOptions::new().args(["--shard", "3"]);
+/// let peer = ct_peer!(options).await?;
 /// assert_eq!(peer.call(arguments, ()).await?, ["--shard", "3"]);
 /// peer.stop().await?;
 /// # Ok(()) }
 /// ```
+///
+/// # What a peer inherits
+/// A peer inherits the environment, the working directory, the umask and the soft limit of open files of its origin, as
+/// they are when the peer starts. It inherits the other resource limits and the priority that the origin had when it
+/// started its first peer; on macOS, that also holds for the umask. To change them for one program, use a wrapper
+/// command such as `prlimit` or `nice`.
+///
+/// A peer inherits no open files. It has no terminal, unless [`detached`](Self::detached) is `false`.
+#[doc(alias("start_options", "Command"))]
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
@@ -129,7 +142,12 @@ impl StartOptions {
     /// Sets the name of the node, the part before `@`: 1 to 255 bytes, without `@`, white space and control characters.
     /// Default: a random name. OTP's `name`.
     ///
-    /// The start fails with `is_name_in_use` if another node on the same host has the name.
+    /// The start fails with `is_name_in_use` if another node on the same host has the name. Nodes on two hosts may have
+    /// [the same name](Host#the-same-name-on-two-hosts).
+    ///
+    /// A name from `ct_peer!` consists of the module, the function, a counter and the process id, as in
+    /// `cluster-elects_a_leader-1-4711`. Such names are predictable, so another user of the machine can take one first.
+    /// The start then fails, and no data is lost or read.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = Some(name.into());
         self
@@ -154,14 +172,16 @@ impl StartOptions {
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
     ///
     /// By default, a test fails if a linked peer crashed and the test did not notice. Setting `peer_down` to any value,
-    /// even `Stop`, turns that check off for this peer. To keep the check, also set [`crashes`](Self::crashes).
+    /// even `Stop`, replaces that check for this peer: with `Stop` or `Continue`, such a crash is only a warning. To
+    /// keep the check, also set [`crashes`](Self::crashes).
     pub fn peer_down(mut self, peer_down: PeerDown) -> Self {
         self.peer_down = Some(peer_down);
         self
     }
 
     /// Sets what happens if this linked peer crashes and the test passes without noticing. Default: the test's
-    /// `crashes` argument. OTP has no such option.
+    /// `crashes` argument. OTP has no such option. To expect one particular crash, await
+    /// [`Peer::gone`](crate::Peer::gone) instead.
     pub fn crashes(mut self, crashes: Crashes) -> Self {
         self.crashes = Some(crashes);
         self
@@ -203,7 +223,16 @@ impl StartOptions {
     /// with the node. A test executable is an exception: its `main` never runs in a node, even if a wrapper command
     /// such as `("env", ["-i", path])` starts it.
     ///
-    /// The start fails with `is_boot_failed` if the executable cannot run or does not become a node.
+    /// The start fails with `is_boot_failed` if the executable cannot run or does not become a node:
+    ///
+    /// | the server | the start fails |
+    /// |---|---|
+    /// | exits | at once, with the exit status and the last output |
+    /// | is not built | at once, and the error shows the command that builds it; see [`cargo_bin`](crate::cargo_bin) |
+    /// | does not contain `peer-node` | at once if it refuses the argument `--peer-node`, otherwise after 1 s |
+    /// | never calls `started()` | after the time that [`wait_boot`](Self::wait_boot) sets |
+    ///
+    /// A script or a wrapper command may start a node later, so the limit of 1 s does not apply to it.
     ///
     /// ```standalone_crate
     /// use peer::prelude::*;
@@ -217,12 +246,16 @@ impl StartOptions {
     ///     }
     ///     let program = std::env::current_exe()?.into_os_string();
     ///     let options = StartOptions::new().exec(("env", ["MODE=test".into(), program]));
-    ///     let peer = peer::start(options).await?;
+    ///     let peer = ct_peer!(options).await?;
     ///     assert_eq!(peer.call(mode, ()).await?.as_deref(), Some("test"));
     ///     peer.stop().await?;
     ///     Ok(())
     /// }
     /// ```
+    ///
+    /// # Servers with an older `peer`
+    /// A server may be built with an older `peer` than its test. If that is revision 3ac98b1, `exec` must name the
+    /// executable, as the program or as an argument of a wrapper command, and the file must exist on this machine.
     pub fn exec(mut self, exec: impl Into<Exec>) -> Self {
         self.exec = Some(exec.into());
         self
@@ -250,6 +283,14 @@ impl StartOptions {
     /// }
     /// # fn main() {}
     /// ```
+    ///
+    /// # The build
+    /// `exec` names a binary of any package in the workspace. The build repeats the `--release` and `--target` of the
+    /// test, and its result is kept in `target/peer-releases`. Reports show the release of each node.
+    ///
+    /// Cargo runs in a temporary checkout with submodules, in `~/.cache/peer-releases` or below `XDG_CACHE_HOME`. A
+    /// `path` dependency outside the repository is used as it is at that time: delete `target/peer-releases` to build
+    /// again. A shallow clone may lack the release, so fetch the tags in CI.
     pub fn release(mut self, release: impl Into<String>) -> Self {
         self.release = Some(release.into());
         self
@@ -257,15 +298,20 @@ impl StartOptions {
 
     /// Starts a program that is not a node. Pass a path, a name in `PATH`, or a pair of a program and its leading
     /// arguments. Like a node, the program is linked to the scope, and has a console, a state and an exit status. It
-    /// accepts no calls. A wrapper command must replace itself with the program, as `("setpriv", ["--reuid=nobody",
-    /// "postgres"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
+    /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
+    /// `("setpriv", ["--reuid=nobody", "postgres"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
     /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
     /// with SIGTERM; see [`Shutdown`].
     ///
+    /// A program without `ready` is a *tool*, which is meant to exit. Its exit with status 0 is silent. If the test has
+    /// read its output, another exit status is only a [warning](crate::Warning::Exit), unless it comes from a panic, an
+    /// exception or a crash signal. `output`, `all_output`, `next_line`, `wait_for_line` and `end_input` count as
+    /// reading.
+    ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready. It fails with
     /// `is_bad_option` if you also set an option that applies only to nodes: `exec`, `connection`, `detached` or
-    /// `frame_limit`.
+    /// `frame_limit`. If the program's file is still open for writing, the start retries for a second.
     ///
     /// See [`Ready`] for an example.
     pub fn program(mut self, program: impl Into<Exec>) -> Self {
@@ -289,7 +335,8 @@ impl StartOptions {
         self
     }
 
-    /// Sets when a [`program`](Self::program) counts as started. Default: [`Ready::Spawned`]. OTP has no such option.
+    /// Sets when a [`program`](Self::program) counts as started. By default, the start returns as soon as the process
+    /// runs, and the program counts as a tool. OTP has no such option.
     ///
     /// The option also applies to a node that is started with [`exec`](Self::exec). Such a node must both report that
     /// it has started and satisfy this condition.
@@ -304,8 +351,9 @@ impl StartOptions {
         self
     }
 
-    /// Sets extra command line arguments, which replace those set before. They are passed without escaping or quoting:
-    /// [`node::args`](crate::node::args) returns exactly these. Default: none. OTP's `args`.
+    /// Sets extra command line arguments, which replace those set before, also those of a `Command`. They are passed
+    /// without escaping or quoting: [`node::args`](crate::node::args) returns exactly these. Default: none. OTP's
+    /// `args`.
     pub fn args<I: IntoIterator<Item: Into<OsString>>>(mut self, args: I) -> Self {
         self.args = args.into_iter().map(Into::into).collect();
         self
@@ -332,18 +380,20 @@ impl StartOptions {
     }
 
     /// Sets or removes one environment variable, and keeps those set before. See [`env`](Self::env).
+    #[doc(alias = "env_remove")]
     pub fn env_var(mut self, name: impl Into<OsString>, value: impl Into<EnvValue>) -> Self {
         self.env.push((name.into(), value.into()));
         self
     }
 
-    /// Sets environment variables, or removes them ([`EnvValue::Remove`], `None`). The peer inherits all others.
-    /// The list replaces the one set before. Default: none. OTP's `env`.
+    /// Sets environment variables, or removes them ([`EnvValue::Remove`], `None`). The peer inherits all others. The
+    /// list replaces the one set before, also that of a `Command`. Default: none. OTP's `env`.
     ///
     /// The start fails with `is_bad_option` if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`: the variables
     /// would not reach the node.
     ///
     /// See [`EnvValue`] for an example.
+    #[doc(alias = "envs")]
     pub fn env<I, K, V>(mut self, env: I) -> Self
     where
         I: IntoIterator<Item = (K, V)>,
@@ -370,7 +420,11 @@ impl StartOptions {
     /// [`restart`](crate::Peer::restart) keeps its files. The directory is removed or kept together with the scope's
     /// directory. Default: `false`. OTP has no such option.
     ///
+    /// A new peer with the [`name`](Self::name) of a stopped peer of the same scope gets that peer's directory, with
+    /// its files.
+    ///
     /// Like [`env`](Self::env), this option is invalid if `exec` is `ssh`, `docker`, `podman`, `kubectl` or `srun`.
+    #[doc(alias = "tempdir")]
     pub fn own_dir(mut self, own_dir: bool) -> Self {
         self.own_dir = own_dir;
         self.turned_off.extend((!own_dir).then_some("own_dir"));
@@ -410,8 +464,8 @@ impl StartOptions {
 
     /// Copies files and directories from this machine into the peer's own directory before the first start, keeping
     /// their names. For a peer on this machine, the copy also has the empty directories and the permissions of the
-    /// original. An existing file is never overwritten; if its content differs, the console shows a note. Needs
-    /// [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
+    /// original. The list replaces the one set before. An existing file is never overwritten; if its content differs,
+    /// the console shows a note. Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -420,7 +474,7 @@ impl StartOptions {
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// # let seed = peer::priv_dir()?.join("seed.txt");
     /// # std::fs::write(&seed, "42")?;
-    /// let peer = peer::start(StartOptions::new().own_dir(true).files([&seed])).await?;
+    /// let peer = ct_peer!({ own_dir: true, files: [&seed] }).await?;
     /// assert_eq!(peer.call(read, ("seed.txt".to_owned(),)).await?, "42");
     /// # peer.stop().await?; Ok(()) }
     /// ```
@@ -459,6 +513,7 @@ impl StartOptions {
     }
 
     /// Sets whether the test can write to the peer's standard input. Default: [`Input::Empty`]. OTP has no such option.
+    #[doc(alias = "stdin")]
     pub fn input(mut self, input: Input) -> Self {
         self.input = input;
         self
@@ -472,13 +527,14 @@ impl StartOptions {
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let options = StartOptions::new().program(("sh", ["-c", "echo 3 rows; echo no index >&2"]));
-    /// let tool = peer::start(options.separate_stderr(true)).await?;
+    /// let tool = ct_peer!(options.separate_stderr(true)).await?;
     /// tool.gone().await;
     /// let (errors, rows): (Vec<_>, Vec<_>) = tool.output().into_iter().partition(peer::Line::is_stderr);
     /// assert_eq!(rows, ["3 rows"]);
     /// assert_eq!(errors, ["no index"]);
     /// # Ok(()) }
     /// ```
+    #[doc(alias = "stderr")]
     pub fn separate_stderr(mut self, separate_stderr: bool) -> Self {
         self.separate_stderr = separate_stderr;
         self
@@ -552,14 +608,18 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | of the `Command` | in the peer |
 /// |---|---|
 /// | program, arguments, `env`, `env_remove`, `env_clear`, `current_dir` | the same |
-/// | `stdin` | [`Input::Fed`] for `Stdio::piped()`; otherwise `/dev/null` |
+/// | `stdin` | [`Input::Fed`] for `Stdio::piped()`; otherwise `/dev/null`, also for `Stdio::inherit()` |
 /// | `stdout`, `stderr` | the peer's console, also for `Stdio::null()` |
 /// | `process_group` | always a group of its own |
 /// | `uid`, `gid`, `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
 /// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so this
-/// library reads them from that output. For tokio's `Command`, pass `command.as_std()`.
+/// library reads them from that output. For tokio's `Command`, pass `command.as_std()`. For a peer on another host,
+/// `env_clear` is refused.
+///
+/// `ct_peer!`, [`start`](crate::start) and [`start_link`](crate::start_link) also take a `Command` directly. In place
+/// of `pre_exec`, use a wrapper command such as `prlimit`.
 ///
 /// ```
 /// use peer::prelude::*;

@@ -12,7 +12,14 @@ use crate::diag::foreign::crashes::Kind;
 /// A kind of warning: a line that a passing test prints. In strict mode, a warning fails its test.
 ///
 /// A test expects a kind of warning with [`allow`](crate::allow), or with `#[peer_test(allow = ["panic"])]`. The
-/// attribute takes the name of the kind in lower case.
+/// attribute takes the name of the kind in lower case. An allowed warning is silent. A group passes `strict` and
+/// `allow` on to its tests.
+///
+/// Warnings appear under libtest, nextest and `peer::main!()`. JSON and JUnit reports have them as the comments of the
+/// test. In strict mode under a nemesis, a warning about one of its nodes fails the test at once, so the workload must
+/// already be waiting for an exit that it expects.
+///
+/// [`Crashes`] has the rules for crashes, guards and peers that several tests share.
 ///
 /// ```
 /// assert_eq!(peer::Warning::Panic.to_string(), "panic");
@@ -21,29 +28,65 @@ use crate::diag::foreign::crashes::Kind;
 #[non_exhaustive]
 pub enum Warning {
     /// A server exited with status 0, or a tool with another status, and the test neither requested nor read that.
+    ///
+    /// This kind also says that the node of a custom fault went down after that fault had ended, because another fault
+    /// may have delayed the exit.
     Exit,
     /// A peer ended in an unusual way while it was being stopped, or its stop needed SIGKILL.
+    /// [`Shutdown`](crate::Shutdown) lists the usual ends.
+    ///
+    /// This kind also covers a peer that fails while all peers stop together at the end of the test, or after a guard
+    /// has ended another server as the test returned.
     Stop,
-    /// A peer crashed, but that does not fail the test, for example because the peer is not linked.
+    /// A peer crashed, but that does not fail the test, for one of these reasons:
+    /// - The peer is not linked, or the option `crashes` or `peer_down` tolerates its crash.
+    /// - The test has seen the crash only as the error of a call, a barrier or a wait for a line.
+    /// - The peer crashed during its first boot, and the test has handled the error of the start.
+    /// - The test has read the crash only after it had tried to end the peer in another way.
     Crash,
     /// A peer printed a panic or an exception, and survived it.
+    ///
+    /// A panic is silent if the test receives it as the error of a call. It is also silent in a node that was waiting
+    /// at a barrier when the test ended. If that node outlives the test, the message of the panic must contain the
+    /// barrier's error, and the node must not have begun another wait since the test ended.
     Panic,
     /// A child process of a peer crashed.
     Child,
-    /// A sanitizer reported an error.
+    /// A sanitizer reported an error. This warns even if the test expects the exit.
     Sanitizer,
     /// A peer leaked a process, a container, a pod or a job.
+    ///
+    /// A peer that was killed by a signal had no time to end its children. For such a node, only the processes outside
+    /// its process group count. For such a program, only those count that cannot be killed.
     Leak,
     /// This library could not find out whether a peer was already crashing when the test ended it.
     Inspection,
     /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an answer that may mean
     /// "not yet", such as `Ok(None)`.
     Answer,
-    /// A history proves less than it seems to, for example because it was never checked.
+    /// A history proves less than it seems to:
+    /// - It has operations that no `check` or `verdict` has seen.
+    /// - A client had no success after the last fault of the nemesis, or in the second half of `lasting`, and none
+    ///   later.
+    /// - A client's last read of a set or a log was incomplete, and did not count.
+    /// - `finally` did not restart a peer that the test had killed, because another peer has taken its name.
+    /// - Every read of the transactions returned an empty list.
     History,
-    /// A fault never ran, or had no effect.
+    /// A fault never ran, or had no effect:
+    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down.
+    /// - Faults that were to overlap did not.
+    /// - A network fault met no traffic, or a disk fault met no sync or no write.
+    /// - The simulated network was overloaded, and lost frames that no fault had dropped.
+    /// - A power loss met an empty directory, or no node had synced a file in its directory.
+    /// - A power loss did not test a file that the node syncs outside its directory, or opens with `O_SYNC` or
+    ///   `O_DSYNC`.
+    /// - No torn power loss of a node met an unsynced change.
+    /// - No page of a file stayed dropped, because the node shifted that file's data before or after a sync failed.
     Fault,
-    /// An exploration left out crash states or files.
+    /// An exploration proves less than it seems to:
+    /// - It skipped crash states, usually because its budget ended.
+    /// - Its workload never called `acks.record`.
+    /// - A file in the test's `priv_dir()` changed during the workload, and is in no peer's directory.
     Exploration,
     /// A restart did not copy a changed file of the option `files`.
     Files,

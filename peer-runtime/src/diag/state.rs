@@ -12,12 +12,13 @@ use peer_base::diag::reason::Reason;
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// assert_eq!(peer.state(), PeerState::Running);
 /// peer.stop().await?;
 /// assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
 /// # Ok(()) }
 /// ```
+#[doc(alias = "peer_state")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
     /// The process was spawned, but the peer has not finished starting.

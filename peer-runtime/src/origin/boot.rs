@@ -52,7 +52,7 @@ use crate::util::cargo;
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let start: peer::Start = peer::start(());
+/// let start: peer::Start = peer::ct_peer!();
 /// let peer = start.await?;
 /// # peer.stop().await?; Ok(()) }
 /// ```

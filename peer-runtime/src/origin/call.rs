@@ -43,13 +43,17 @@ const STALLED: &str = "a fault of the node's disk is holding or delaying a sync;
 /// result, unless [`timeout`](Self::timeout) sets another limit. After a timeout or a drop of the future, the function
 /// keeps running in the node, and reports show the call until the function finishes.
 ///
+/// A call does not time out if its node has exited before the limit. It fails with the reason of that exit. After a
+/// crash, this can take up to 18 s longer than the limit, because the origin first waits for the node's descendants and
+/// finds the source line.
+///
 /// ```
 /// use peer::prelude::*;
 /// # use std::time::Duration;
 /// #[remote]
 /// fn double(n: u32) -> u32 { 2 * n }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
+/// let peer = ct_peer!().await?;
 /// assert_eq!(peer.call(double, (4,)).timeout(Duration::from_secs(30)).await?, 8);
 /// assert_eq!(peer.call(double, (4,)).timeout(peer::UNLIMITED).await?, 8);
 /// # peer.stop().await?; Ok(()) }

@@ -50,6 +50,11 @@ impl Peer {
     /// Waits until the peer is gone for any reason, and returns that reason. By then the process has exited, and its
     /// name and ports are free. The wait applies to the current process, so a [`restart`](Self::restart) also completes
     /// it.
+    ///
+    /// This is the way to expect a crash: a peer that ends by itself does not fail the test that has received the
+    /// reason. [`Crashes`](crate::Crashes) has the exceptions. After [`stop`](Self::stop), the reason is
+    /// `Reason::Stopped`, and [`exit_status`](Self::exit_status) says how the process ended.
+    #[doc(alias = "wait")]
     pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
         let current = self.current();
         async move {
@@ -72,6 +77,9 @@ impl Peer {
     /// If the process has already begun to crash, its exit still counts as a crash. `kill` then waits a few seconds for
     /// the exit status, and returns an error.
     ///
+    /// Unlike [`stop`](Self::stop), a kill does not wait until the process is idle. So it can hide a crash that the
+    /// server has not announced yet. Prefer `stop` for cleanup.
+    ///
     /// # Errors
     /// `is_noproc` if the peer is already down, or if it exited for another reason before the kill.
     ///
@@ -80,7 +88,7 @@ impl Peer {
     /// #[remote]
     /// async fn serve() { std::future::pending().await }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// let call = tokio::spawn(peer.call(serve, ()));
     /// # tokio::task::yield_now().await;
     /// peer.kill().await?;
@@ -146,7 +154,8 @@ impl Peer {
     ///
     /// An exit caused by this signal does not count as a crash: it fails no test, even with
     /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number.
-    /// After `Int`, `Quit` or `Term`, it also holds for exit status 0.
+    /// After `Int`, `Quit` or `Term`, it also holds for exit status 0. If the process catches the signal and exits with
+    /// another status, as a Go program does after `Quit`, that is a crash: await `gone` to expect it.
     ///
     /// # Errors
     /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
@@ -155,7 +164,7 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// peer.signal(Signal::Term)?;
     /// assert_eq!(peer.gone().await, Reason::Killed(15));
     /// # Ok(()) }
@@ -176,11 +185,12 @@ impl Peer {
     /// overloaded machine. OTP has no such function.
     ///
     /// Call [`resume`](Self::resume) to let the peer continue. [`stop`](Self::stop), [`restart`](Self::restart) and the
-    /// end of the scope resume a paused peer first.
+    /// end of the scope resume a paused peer first. A peer of a group stays as a test has left it, so resume or restart
+    /// it before that test ends.
     ///
-    /// The state of the peer does not change. Calls to a paused peer time out as usual, and run after `resume`. The
-    /// `wait_boot` timer keeps running. Missed heartbeats do not take a paused peer down. Pausing a paused peer is not
-    /// an error.
+    /// The state of the peer does not change, and reports show it as `running, paused`. Calls to a paused peer time out
+    /// as usual, and run after `resume`. The `wait_boot` timer keeps running. Missed heartbeats do not take a paused
+    /// peer down. Pausing a paused peer is not an error.
     ///
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a descendant process does not
@@ -193,7 +203,7 @@ impl Peer {
     /// #[remote]
     /// fn ping() -> u32 { 1 }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// peer.pause().await?;
     /// let error = peer.call(ping, ()).timeout(Duration::from_millis(50)).await.unwrap_err();
     /// assert!(error.is_timeout() && error.to_string().contains("paused"));
@@ -206,6 +216,8 @@ impl Peer {
     }
 
     /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such function.
+    ///
+    /// As after any SIGSTOP, a system call with a time-out may then fail with `EINTR` in the peer.
     ///
     /// # Errors
     /// `is_noproc` if the peer is down, is being stopped, or goes down.
@@ -318,7 +330,7 @@ fn describe(error: &io::Error) -> (ErrorKind, String) {
 ///
 /// ```
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let stop: peer::Stop = peer::start(()).await?.stop();
+/// let stop: peer::Stop = peer::ct_peer!().await?.stop();
 /// stop.await?;
 /// # Ok(()) }
 /// ```

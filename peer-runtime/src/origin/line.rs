@@ -8,7 +8,7 @@ use std::time::Duration;
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(StartOptions::new().program("echo").args(["hello"])).await?;
+/// let peer = ct_peer!({ program: "echo", args: ["hello"] }).await?;
 /// let line: peer::Line = peer.next_line().await?;
 /// assert_eq!(line, "hello");
 /// assert!(line.text().starts_with("he") && line.time() < Duration::from_secs(60));
@@ -47,7 +47,7 @@ impl Line {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let printf = peer::start(StartOptions::new().program("printf").args([r"a\r\n\377"])).await?;
+    /// let printf = ct_peer!({ program: "printf", args: [r"a\r\n\377"] }).await?;
     /// printf.gone().await;
     /// let bytes: Vec<u8> = printf.output().iter().flat_map(peer::Line::bytes).copied().collect();
     /// assert_eq!(bytes, b"a\r\n\xff");

@@ -24,7 +24,9 @@ use crate::diag::state::PeerState;
 /// a closure that returns `true` for the line.
 ///
 /// Each line is first matched with its colour codes removed. If the pattern is a string or a closure that captures
-/// nothing, the raw line is tried next. Such a pattern can therefore search for an escape sequence.
+/// nothing, the raw line is tried next. Such a pattern can therefore search for an escape sequence. But a negation such
+/// as `!line.contains("term=0")` can match a coloured line by mistake: capture the text in the closure, or turn the
+/// colours off.
 ///
 /// ```
 /// use peer::LinePattern;
@@ -114,10 +116,14 @@ impl fmt::Debug for LinePattern {
 /// [`Peer::next_line`](crate::Peer::next_line) and [`Peer::wait_for_line`](crate::Peer::wait_for_line) return this
 /// future. It waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
 ///
+/// The time limit is for the peer: the wait searches all that the peer has printed in time, however long that takes. An
+/// incomplete line, such as the prompt `Name: `, is returned only once it is complete or the peer is down. To see it
+/// earlier, poll [`Peer::output`](crate::Peer::output).
+///
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let cat = peer::start(StartOptions::new().program("cat").input(Input::Fed)).await?;
+/// let cat = ct_peer!({ program: "cat", input: Input::Fed }).await?;
 /// let echoed: peer::LineWait = cat.wait_for_line("two");
 /// cat.input("one\ntwo\n")?;
 /// assert_eq!(echoed.timeout(Duration::from_secs(30)).await?, "two");
@@ -153,7 +159,7 @@ impl LineWait {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let cat = peer::start(StartOptions::new().program("cat").input(Input::Fed)).await?;
+    /// let cat = ct_peer!({ program: "cat", input: Input::Fed }).await?;
     /// for request in ["get 1\n", "get 2\n"] {
     ///     let served = cat.wait_for_line("get").from_now();
     ///     cat.input(request)?;

@@ -40,11 +40,12 @@ use crate::diag::state::PeerState;
 /// #[remote]
 /// fn sum(values: Vec<u64>) -> u64 { values.iter().sum() }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer: Peer = peer::start(()).await?;
+/// let peer: Peer = ct_peer!().await?;
 /// assert_eq!(peer.call(sum, (vec![1, 2, 3],)).await?, 6);
 /// peer.stop().await?;
 /// # Ok(()) }
 /// ```
+#[doc(alias("server_ref", "Child"))]
 #[derive(Clone)]
 pub struct Peer {
     // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they would hide those of
@@ -66,6 +67,7 @@ impl Peer {
     /// - `is_timeout` if the result took too long
     /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during the call
     /// - `is_too_large` if the arguments or the result exceed `frame_limit`
+    #[doc(alias("rpc", "erpc"))]
     pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
     where
         F: RemoteFn<A, M>,
@@ -92,6 +94,14 @@ impl Peer {
     /// The compiler must be able to infer the result type `R`. For a function that returns nothing, write `let () =
     /// ...`.
     ///
+    /// `module` is the whole path, such as `"kv::store"` for `src/store.rs` of the crate `kv`. An executable contains
+    /// the `#[remote]` functions of every crate that it uses. If `main.rs` uses nothing from your library, add
+    /// `use mydb as _;` to it.
+    ///
+    /// Arguments and results are encoded with their field names, so that the two builds may differ. Each byte of a
+    /// `Vec<u8>` is encoded separately, whereas [`call`](Self::call) copies it as a whole, also inside other types.
+    /// Mark a large `Vec<u8>` with the crate `serde_bytes`.
+    ///
     /// # Errors
     /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
     /// shows the signatures of both the caller and the function. Arguments are encoded as MessagePack, which does not
@@ -104,7 +114,7 @@ impl Peer {
     /// # mod admin { #[peer::remote] pub fn rows(table: String) -> usize { table.len() } }
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let module = module_path!();
-    /// let peer = peer::start(()).await?;
+    /// let peer = peer::ct_peer!().await?;
     /// let rows: usize = peer.apply(&format!("{module}::admin"), "rows", ("users",)).await?;
     /// assert_eq!(rows, 5);
     /// # peer.stop().await?; Ok(()) }
@@ -135,7 +145,7 @@ impl Peer {
     /// use peer::erlang::Erlang;
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let node = peer::start(StartOptions::new().erlang(Erlang::new())).await?;
+    /// let node = ct_peer!({ erlang: Erlang::new() }).await?;
     /// node.apply_cast("erlang", "halt", (3,));
     /// assert_eq!(node.gone().await, Reason::Exited(3));
     /// # Ok(()) }
@@ -162,7 +172,7 @@ impl Peer {
     /// use peer::erlang::Erlang;
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let node = peer::start(StartOptions::new().erlang(Erlang::new().elixir())).await?;
+    /// let node = ct_peer!({ erlang: Erlang::new().elixir() }).await?;
     /// assert_eq!(node.eval::<u32>("Enum.sum(1..4)").await?, 10);
     /// # node.stop().await?; Ok(()) }
     /// ```
@@ -173,6 +183,9 @@ impl Peer {
 
     /// Calls `function` on the node without waiting for the result. Any error is shown on the console. Mirrors OTP's
     /// `cast/4`.
+    ///
+    /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a cast among the running
+    /// calls.
     pub fn cast<F, A, M>(&self, function: F, args: A)
     where
         F: RemoteFn<A, M>,
@@ -190,7 +203,7 @@ impl Peer {
     /// #[remote]
     /// async fn next() -> Option<String> { mailbox::<String>("inbox").recv().await.ok() }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// peer.send("inbox", "hello".to_owned());
     /// assert_eq!(peer.call(next, ()).await?.as_deref(), Some("hello"));
     /// # peer.stop().await?; Ok(()) }
@@ -204,15 +217,18 @@ impl Peer {
     /// Use this method in tests that share the nodes of a group, and in nodes that have peers of their own.
     ///
     /// By default, the barriers of a test group wait only for the group's nodes and not for the origin, because several
-    /// tests may share those nodes. The origin does take part if all participants use [`Barrier::parties`].
+    /// tests may share those nodes. The origin does take part if all participants use [`Barrier::parties`], with a
+    /// number that includes this test.
     pub fn barrier(&self, name: &str) -> Barrier {
         Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
     }
 
     /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
     ///
-    /// If this method returns `Down`, the test counts as having noticed the crash, and the crash no longer fails the
-    /// test. To log the state without that effect, print the `Peer` with `{:?}`.
+    /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the test also counts as
+    /// having noticed the crash, and the crash no longer fails the test. To log the state without that effect, print
+    /// the `Peer` with `{:?}`.
+    #[doc(alias = "get_state")]
     pub fn state(&self) -> PeerState {
         let current = self.current();
         let state = current.life.state();
@@ -223,15 +239,14 @@ impl Peer {
     }
 
     /// Returns the full name of the node, `name@host`. If a wrapper command such as `ssh` starts the node, the host is
-    /// `nohost` until the node has started. An Erlang node may have a different host name in its cluster; call
-    /// `erlang:node/0` in the node to get that name.
+    /// `nohost` until the node has started. For a distributed Erlang node, this is its name in the cluster.
     pub fn node(&self) -> String {
         self.current().identity.node()
     }
 
     /// Returns the IP address at which the test and other nodes can reach this peer. This is 127.0.0.1 for a peer on
     /// this machine, and an address of the peer's host if the option [`on`](StartOptions::on) or `PEER_PLACEMENT` is
-    /// set.
+    /// set. [`Host`](crate::Host#addresses) lists the address for each kind of host.
     ///
     /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different address, set the
     /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable if the option `exec` starts the
@@ -244,7 +259,7 @@ impl Peer {
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = peer::ct_peer!().await?;
     /// assert_eq!(peer.addr(7000).to_string(), "127.0.0.1:7000");
     /// # peer.stop().await?; Ok(()) }
     /// ```
@@ -266,7 +281,7 @@ impl Peer {
     ///
     /// ```
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = peer::ct_peer!().await?;
     /// std::os::unix::net::UnixListener::bind(peer.priv_dir()?.join("admin.sock"))?;
     /// # peer.stop().await?; Ok(()) }
     /// ```
@@ -295,9 +310,9 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let old = peer::start(StartOptions::new().own_dir(true)).await?;
+    /// let old = ct_peer!({ own_dir: true }).await?;
     /// old.stop().await?;
-    /// let new = peer::start(old.options().clone().arg("--recover")).await?;
+    /// let new = ct_peer!(old.options().clone().arg("--recover")).await?;
     /// assert_eq!(new.priv_dir()?, old.priv_dir()?);
     /// # new.stop().await?; Ok(()) }
     /// ```
@@ -316,6 +331,7 @@ impl Peer {
     ///
     /// If a wrapper command starts the node, this is the id of the wrapper's process until the node has reported its
     /// own id.
+    #[doc(alias("id", "pid"))]
     pub fn os_pid(&self) -> Option<u32> {
         address::local_pid(&self.current())
     }
@@ -324,6 +340,7 @@ impl Peer {
     ///
     /// # Errors
     /// Fails if the peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
+    #[doc(alias("stdin", "write_all"))]
     pub fn input(&self, bytes: impl AsRef<[u8]>) -> Result<(), Error> {
         send::feed(&self.current(), bytes.as_ref())
     }
@@ -345,22 +362,37 @@ impl Peer {
     /// starts empty again; [`all_output`](Self::all_output) also includes the output of the earlier processes.
     /// [`Line::bytes`] returns the exact bytes.
     ///
-    /// Up to 2 GiB of a peer's output are kept, mostly in a file. This function reads all of that output into memory;
-    /// [`wait_for_line`](Self::wait_for_line) and [`next_line`](Self::next_line) do not.
+    /// This function reads all output into memory; [`wait_for_line`](Self::wait_for_line) and
+    /// [`next_line`](Self::next_line) do not.
     ///
     /// # Panics
-    /// If part of the output was lost, because it exceeded the 2 GiB limit or the file could not be written. If the
-    /// calling thread is already panicking, the function instead returns a single line that reports the loss.
+    /// If part of the output was lost, as described below. If the calling thread is already panicking, the function
+    /// instead returns a single line that reports the loss.
     ///
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let options = StartOptions::new().program("printf").args(["%s\n", "one", "two"]);
-    /// let printf = peer::start(options).await?;
+    /// let printf = ct_peer!(options).await?;
     /// assert_eq!(printf.gone().await, Reason::Exited(0));
     /// assert_eq!(printf.output(), ["one", "two"]);
     /// # Ok(()) }
+    ///
+    /// # How much is kept
+    /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
+    /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer`. The report of a
+    /// failed test has only the newest output.
+    ///
+    /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the disk are free, or
+    /// `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept. A loss is never silent:
+    ///
+    /// | method | if it needs a part that is lost |
+    /// |---|---|
+    /// | `output`, `all_output` | It panics, and says why the part is lost. |
+    /// | `wait_for_line` | It fails at once. With `from_now`, it needs only what follows. |
+    /// | `next_line` | It fails once, and then continues behind the loss. |
     /// ```
+    #[doc(alias("stdout", "stderr", "wait_with_output"))]
     #[track_caller]
     pub fn output(&self) -> Vec<Line> {
         let current = self.current();
@@ -377,7 +409,7 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let echo = peer::start(StartOptions::new().program("echo").args(["up"])).await?;
+    /// let echo = ct_peer!({ program: "echo", args: ["up"] }).await?;
     /// echo.gone().await;
     /// echo.restart().await?;
     /// echo.gone().await;
@@ -402,12 +434,13 @@ impl Peer {
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let bc = peer::start(StartOptions::new().program("cat").input(Input::Fed)).await?;
+    /// let bc = ct_peer!({ program: "cat", input: Input::Fed }).await?;
     /// bc.input("one\ntwo\n")?;
     /// assert_eq!(bc.next_line().await?, "one");
     /// assert_eq!(bc.next_line().await?, "two");
     /// # bc.stop().await?; Ok(()) }
     /// ```
+    #[doc(alias("read_line", "lines"))]
     pub fn next_line(&self) -> LineWait {
         let current = self.current();
         let reader = Arc::clone(&current.console.taken);
@@ -417,7 +450,8 @@ impl Peer {
     /// Waits for a line that contains the given string, or for which the given closure returns `true`, and returns that
     /// line. The search begins at the first line of the current process, unless [`LineWait::from_now`] skips the output
     /// so far. Waits 5 s, unless [`LineWait::timeout`] sets another limit. The search does not consume lines, so
-    /// [`next_line`](Self::next_line) still returns them.
+    /// [`next_line`](Self::next_line) still returns them. A second wait finds the same line again, so use `next_line`
+    /// to count lines.
     ///
     /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans two pieces.
     ///
@@ -430,7 +464,7 @@ impl Peer {
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let script = "echo listening on 127.0.0.1:7000; exec sleep 1000";
-    /// let server = peer::start(StartOptions::new().program(("sh", ["-c", script]))).await?;
+    /// let server = ct_peer!({ program: ("sh", ["-c", script]) }).await?;
     /// let line = server.wait_for_line("listening on").await?;
     /// assert!(line.text().ends_with(":7000"));
     /// server.wait_for_line(|line: &str| line.split(':').count() == 2).await?;
@@ -446,17 +480,19 @@ impl Peer {
     /// `None` until the peer is down. If the peer was started through a wrapper command that keeps running, such as
     /// `ssh`, this is the exit status of the wrapper.
     ///
+    /// To expect a crash, await [`gone`](Self::gone). Use this method to expect a failed stop, or for the exact status.
     /// Reading the exit status tells this library that the test expects the exit. A crash or a failed stop of this peer
     /// then no longer fails the test.
     ///
     /// ```
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(StartOptions::new().program(("sh", ["-c", "exit 3"]))).await?;
+    /// let peer = ct_peer!({ program: ("sh", ["-c", "exit 3"]) }).await?;
     /// peer.gone().await;
     /// assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(3));
     /// # Ok(()) }
     /// ```
+    #[doc(alias("status", "try_wait"))]
     pub fn exit_status(&self) -> Option<ExitStatus> {
         let current = self.current();
         current.life.is_down().then(|| {

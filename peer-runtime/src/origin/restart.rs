@@ -25,7 +25,7 @@ impl Peer {
     /// `wait_boot` applies again, so a [`WaitBoot::Notify`](crate::WaitBoot::Notify) also reports this boot. Calls in
     /// flight and waits for [`gone`](Self::gone) finish when the old process exits, and the old process's mailbox
     /// addresses become invalid. Messages that address a mailbox by name reach the new process. If the future is
-    /// dropped, the restart continues.
+    /// dropped, the restart continues. The function `each` of `#[peer_test]` runs again, too.
     ///
     /// # Errors
     /// The same errors as [`start`](crate::start), after which the peer is down and can be restarted again. In
@@ -38,7 +38,7 @@ impl Peer {
     /// #[remote]
     /// fn pid() -> u32 { std::process::id() }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(()).await?;
+    /// let peer = ct_peer!().await?;
     /// let (node, before) = (peer.node(), peer.call(pid, ()).await?);
     /// peer.kill().await?;
     /// peer.restart().await?;
@@ -53,15 +53,17 @@ impl Peer {
     /// Like [`restart`](Self::restart), but with different options: for example another program for a rolling upgrade,
     /// or different arguments, environment variables or `ready`. OTP has no such function.
     ///
-    /// `options` replace the old options, both for later restarts and in [`options`](Self::options). To change only
-    /// some options, pass a modified clone of the old ones; [`edit_args`](StartOptions::edit_args) can remove an
-    /// argument. The old process is stopped according to the old `shutdown` option.
+    /// `options` replace the old options, both for later restarts, also those of a nemesis, and in
+    /// [`options`](Self::options). To change only some options, pass a modified clone of the old ones;
+    /// [`edit_args`](StartOptions::edit_args) can remove an argument. The old process is stopped according to the old
+    /// `shutdown` option.
     ///
     /// The peer keeps its name, address, ports, directory and disk. The following options therefore keep their values
     /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
     /// `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host that a wrapper command such as
-    /// `ssh` connects to. `ports` can add new port names. The executable and `ready` also keep their values if omitted,
-    /// but they can be changed.
+    /// `ssh` connects to. `ports` can add new port names, but cannot change a number. `ready` and the executable
+    /// (`exec`, `program` or `erlang`, with its `release`) also keep their values if omitted, but they can be changed.
+    /// Any other option that is omitted has its default.
     ///
     /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
     /// files that the peer has deleted.
@@ -70,15 +72,16 @@ impl Peer {
     /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running with its old options.
     /// Other errors are the same as for `restart`.
     ///
-    /// If the new process fails to start, the peer is down and has the new options. One such failure is also reported
-    /// as `is_bad_option`: another server already satisfies the `ready` condition.
+    /// If the new process fails to start, the peer is down and has the new options; pass the old ones to go back. One
+    /// such failure is also reported as `is_bad_option`: another server already satisfies the `ready` condition, which
+    /// is tried after the old process has stopped.
     ///
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
     /// fn arguments() -> Vec<std::ffi::OsString> { peer::node::args() }
     /// # #[tokio::main] async fn main() -> peer::Result {
-    /// let peer = peer::start(StartOptions::new().own_dir(true).args(["--bootstrap", "--verbose"])).await?;
+    /// let peer = ct_peer!({ own_dir: true, args: ["--bootstrap", "--verbose"] }).await?;
     /// let options = peer.options().clone().edit_args(|args| args.retain(|arg| arg != "--bootstrap"));
     /// peer.restart_with(options).await?;
     /// assert_eq!(peer.call(arguments, ()).await?, ["--verbose"]);

@@ -36,7 +36,11 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// profile and the platform of the test. It does so once for each run, also under nextest, and the build does not count
 /// against the time limit of a test. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`.
 ///
-/// In a nextest archive, and if cargo is not installed, it returns the executable that was built before.
+/// In a nextest archive, and if cargo is not installed, it returns the executable that was built before. A test that
+/// names a path in `target` instead gets a [warning](crate::Warning::Outdated) when that executable is older than its
+/// sources.
+///
+/// Pass the result to the option `program` or `exec`.
 ///
 /// # Errors
 /// Fails with the compiler's messages if the build fails, and if neither cargo nor the executable exists.

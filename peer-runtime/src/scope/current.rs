@@ -78,8 +78,8 @@ fn lending(operation: &str) -> Result<Scope, Error> {
     checked(operation).inspect(|scope| scope.0.loans.add(loan()))
 }
 
-/// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope until the guard is dropped. Drop nested
-/// guards in reverse order of creation.
+/// A guard, returned by [`Scope::enter`](crate::Scope::enter), that keeps the thread in a scope until the guard is
+/// dropped. Drop nested guards in reverse order of creation.
 ///
 /// ```
 /// let scope = peer::scope().expect("a program has a scope");
@@ -118,10 +118,8 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// Starts a peer that is not linked to the current scope. The peer can run until this process exits. Mirrors OTP's
 /// `start/1`.
 ///
-/// Use it for a server that is stored in a static and shared by all tests of an executable. The directory and the ports
-/// of the test that started the peer are kept for as long as the peer exists. A crash of the peer is a
-/// [warning](crate::Warning::Crash), so it fails the run only in strict mode. It also appears at the top of the report of
-/// each test that fails afterwards.
+/// Tests usually start their peers with `ct_peer!`. Use this function for a peer that must outlive its test, such as a
+/// server in a static. It also works in an application that is no test, on any executor.
 ///
 /// `options` are [`StartOptions`], or `()` for the defaults. The peer starts when the future is first polled.
 ///
@@ -129,12 +127,38 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// Fails with `is_bad_option`, `is_name_in_use` or `is_boot_failed`. A boot failure includes the exit status or signal,
 /// the command line and the last output. Fails with `is_timeout` if the peer has not started within `wait_boot`.
 ///
+/// ```no_run
+/// use std::sync::LazyLock;
+///
+/// use peer::prelude::*;
+///
+/// static REDIS: LazyLock<(Peer, u16)> = LazyLock::new(|| {
+///     let port = free_port().unwrap();
+///     let options = StartOptions::new().name(peer::random_name("redis")).program("redis-server");
+///     let options = options.args(["--port", &port.to_string()]).own_dir(true).ready(Ready::Tcp(port));
+///     (peer::block_on(peer::start(options)).unwrap(), port)
+/// });
+///
+/// #[peer_test] // or a plain `#[test]`
+/// fn the_server_listens() -> peer::Result {
+///     std::net::TcpStream::connect(("127.0.0.1", REDIS.1))?;
+///     Ok(())
+/// }
+/// # fn main() {}
 /// ```
-/// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(()).await?;
-/// peer.stop().await?;
-/// # Ok(()) }
-/// ```
+///
+/// # A server in a static
+/// - The server keeps the directory and the ports of the test that started it. Any test can restart it.
+/// - It is stopped when the executable exits. Its directory is removed then, unless the run has failed.
+/// - Its crash is a [warning](crate::Warning::Crash) at the exit, which fails the run only in strict mode.
+/// - If it goes down, the report of each test that fails afterwards names it. For a test without nodes of its own, that
+///   is the first cause. For other tests, it is the first cause only if the failure mentions that peer, a lost
+///   connection or a time-out.
+/// - Named mailboxes, barriers and a network end with the first test. Give a shared node an [`Address`](crate::Address)
+///   instead.
+/// - Under nextest, each test has a process of its own, and so starts its own server. A hook with
+///   `#[init_per_suite(shared)]` starts only one.
+#[doc(alias = "spawn")]
 pub fn start(options: impl Into<StartOptions>) -> Start {
     scope().start(options.into(), false)
 }
@@ -142,6 +166,13 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// Starts a peer that is linked to the current scope. The peer ends when the scope ends. With
 /// [`PeerDown::Crash`](crate::PeerDown::Crash), the scope also ends when the peer goes down. Mirrors OTP's
 /// `start_link/0,1`.
+///
+/// In a test, prefer `ct_peer!`, which does the same and also names the peer after the test. In an application that is
+/// no test, a linked peer ends with the application.
+///
+/// The linked peer of a `#[peer_test]` always ends with that test. If a later test fails to connect to it, the report
+/// names the earlier test. A linked peer outlives a plain `#[test]` that has left a handle to it in a static, and a
+/// line says so.
 ///
 /// # Errors
 /// The same errors as [`start`], and also `is_noscope` if the scope has ended.
@@ -151,6 +182,7 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// let peer = peer::start_link(()).await?;
 /// # Ok(()) } // the program's scope ends here, and the peer with it
 /// ```
+#[doc(alias = "spawn")]
 pub fn start_link(options: impl Into<StartOptions>) -> Start {
     scope().start_on_loan(options.into(), loan())
 }
@@ -161,7 +193,8 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// The first call creates the directory, and all threads of the scope share it. If the executable is inside cargo's
 /// target directory, the directory is created in that directory's `tmp`; otherwise it is created in the system's
 /// temporary directory (`TMPDIR`, or `/tmp`). Its name is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`,
-/// so that no two tests, runs or attempts share a directory.
+/// so that no two tests, runs or attempts share a directory. The directory of an `#[init_per_group]` hook belongs to
+/// its group.
 ///
 /// The directory is removed once the test has passed and its linked peers have ended. If the test fails, the directory
 /// is kept and the report gives its path. Set `PEER_KEEP_DIRS=1` in the environment to keep all directories. Outside a
@@ -187,12 +220,13 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// assert_eq!(peer::priv_dir()?, directory);
 /// # Ok(()) }
 /// ```
+#[doc(alias = "tempdir")]
 pub fn priv_dir() -> Result<PathBuf, Error> {
     lending("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
 }
 
 /// Leases a free port until the current scope ends. During the lease, no other call of this function on this machine
-/// returns that port, in any process or node.
+/// returns that port, in any process or node. The lease of an `#[init_per_group]` hook lasts until its group ends.
 ///
 /// Use it for a server that cannot listen on port 0, or that needs the same port again. The port is left unbound, so
 /// that a node can listen on it, even after a [`restart`](crate::Peer::restart). The port is free for TCP and UDP on

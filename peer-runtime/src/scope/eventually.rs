@@ -55,7 +55,7 @@ const UNFINISHED: &str = "it did not finish";
 ///     APPLIED.fetch_add(1, Ordering::Relaxed) // of a member that catches up
 /// }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let member = peer::start(()).await?;
+/// let member = ct_peer!().await?;
 /// let index = peer::eventually(Duration::from_secs(5), || async {
 ///     match member.call(applied, ()).await {
 ///         Ok(index @ 3..) => Ok(index),

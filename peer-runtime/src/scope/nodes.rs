@@ -59,6 +59,7 @@ impl Nodes {
     /// }
     /// # fn main() {}
     /// ```
+    #[doc(alias = "multicall")]
     pub async fn call_all<F, A, M>(&self, function: F, args: A) -> Result<Vec<F::Output>, Error>
     where
         F: RemoteFn<A, M> + Copy,

@@ -9,9 +9,9 @@ use super::handle;
 
 /// Owns the resources of a test or of the whole process: linked peers, mailboxes, a console, a directory and ports.
 ///
-/// Each test has a scope, which is current on the test's thread and on the threads that the test starts. A thread of a
-/// shared pool can work for a test by calling [`enter`](Self::enter). A program that is not a test has one scope, which
-/// ends with the program.
+/// Each test has a scope, which is current on the test's thread and on the threads that the test starts. That includes
+/// scoped threads, `spawn_blocking`, and the threads that those start. A thread of a shared pool can work for a test by
+/// calling [`enter`](Self::enter). A program that is not a test has one scope, which ends with the program.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -24,6 +24,22 @@ use super::handle;
 /// # drop(thread.join());
 /// # Ok(()) }
 /// ```
+///
+/// # Threads that tests share
+/// This library cannot see which test a shared pool is working for. Unless the job calls `enter`, these rules keep one
+/// test from ending the peer of another:
+///
+/// - A thread that the initializer of a static has started, or that has outlived its test, belongs to the whole
+///   executable. Its peers end at the exit, and their crash fails the run. Their output is not captured, and their
+///   hangs are not diagnosed.
+/// - If a thread starts a peer while other tests run, and then outlives its own test, the peer stays until those tests
+///   have ended. Its crash fails the run, too.
+///
+/// On macOS, with musl and under a sanitizer, every thread that has not called `enter` belongs to the whole executable.
+/// So do the tests of a runner with its own `main`, unless they use `peer::scenario`.
+///
+/// All threads without a test share one scope. So `finally` of a history heals the peers of all these threads, and a
+/// nemesis watches all their histories. Run such tests one at a time.
 #[derive(Clone)]
 pub struct Scope(handle::Scope);
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// for connection in [Connection::StandardIo, Connection::Tcp(0)] {
-///     let peer = peer::start(StartOptions::new().connection(connection)).await?;
+///     let peer = ct_peer!({ connection: connection }).await?;
 ///     peer.stop().await?;
 /// }
 /// # Ok(()) }
@@ -25,6 +25,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Connection {
     /// The node's standard input and output. The node can still print: the origin relays its output.
+    #[doc(alias = "standard_io")]
     #[default]
     StandardIo,
     /// A TCP connection. The origin listens on this port of 127.0.0.1. Port 0 selects a free port.
@@ -32,7 +33,8 @@ pub enum Connection {
     /// A TCP connection. The origin listens on this address and port. Port 0 selects a free port.
     TcpAt(IpAddr, u16),
     /// Erlang distribution. This process runs a hidden Erlang node, and the peer joins that node's cluster. Erlang and
-    /// Rust nodes in the cluster can call each other. This works only for peers on this machine.
+    /// Rust nodes in the cluster can call each other. This works only for peers on this machine. The module
+    /// `peer::erlang` has an example and the rules.
     ///
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
@@ -55,6 +57,7 @@ impl Connection {
 /// let options = StartOptions::new().peer_down(PeerDown::Continue);
 /// assert!(options.to_string().contains("peer_down: Continue"));
 /// ```
+#[doc(alias = "peer_down")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerDown {
     /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's terms, the control
@@ -64,24 +67,85 @@ pub enum PeerDown {
     /// The peer is down, but [`Peer::stop`](crate::Peer::stop) still succeeds. In OTP's terms, the control process that
     /// manages the peer keeps running.
     Continue,
-    /// If the peer is linked, its test fails at once, with a report. If the origin is not a test, the origin process
-    /// exits.
+    /// If the peer is linked, its test fails at once, with a report. That also holds for exit status 0, and even if the
+    /// test reads the end. If the origin is not a test, the origin process exits.
     Crash,
 }
 
 /// What happens if a test passes, but a linked peer crashed and the test did not notice.
 ///
+/// A peer *crashes* if it ends by a signal or with another exit status than 0, and the test did not request that. A
+/// test that expects a crash awaits [`Peer::gone`](crate::Peer::gone). Use this setting for a peer whose end does not
+/// matter, either as its start option or as `#[peer_test(crashes = "report")]` for all peers of a test.
+///
+/// While a nemesis runs, `Nemesis::run` returns the crash of one of its nodes as an error. This setting then applies
+/// only to failed stops.
+///
 /// ```
 /// let options = peer::StartOptions::new().crashes(peer::Crashes::Report);
 /// assert_eq!(options.to_string(), "{ crashes: Report }");
 /// ```
+///
+/// # What counts as noticing a crash
+/// The page "Crashes and warnings" of the book has the main rules. They also apply to a test that skips, or that panics
+/// as it should. These are the remaining cases:
+///
+/// - A test that kills, signals or stops a peer, and then reads a different crash, gets a
+///   [warning](crate::Warning::Crash). So does a test that sees a crash signal only in `state()`, and then restarts or
+///   ends the peer.
+/// - Only `exit_status()` after the stop expects a failed or unusual stop. A stop that needs SIGKILL warns even then.
+/// - The error of a barrier shows the crash to the test if the test waits there, or if a node waits there in a call
+///   that the test waits for. The error of a `restart` whose new process crashes counts as the error of a call.
+/// - An error does not reach the test *in a history*. That means in the request of an operation, between `invoke` and
+///   its outcome, or in a round of `clients`. While an operation is open, it also covers the tasks and threads that the
+///   test has spawned, and so does the function that finds a role for the nemesis.
+/// - An error does not reach the test in an `end_per_*` hook or in the `Drop` of a fixture. The `Drop` of a local
+///   variable belongs to the body of the test.
+///
+/// # A crash just before a request
+/// A stop, kill or signal excuses an end only if it reached the process before the process began to end. So each
+/// request first looks at the process. It waits up to 5 s if the process is exiting, dumps core, runs the handler of a
+/// crash signal, or has just announced its death, for example with a panic. A handler that has run for 5 s counts as a
+/// crash by its signal. If the process survives what it has announced, the same report delays no further request.
+///
+/// Behind a wrapper script without `exec`, the request looks at the script. It still sees that a node behind the script
+/// is exiting, but not a crash handler of the server, nor the end of a program before the script ends.
+///
+/// # Guards
+/// A *guard* is a value whose `Drop` stops or kills a peer. Guards drop before a failing test returns its error, so the
+/// state of the peers is recorded before the first drop, and the report shows that state. A `stop` or `kill` in the
+/// body of the test records nothing, so end servers in a guard to keep the diagnosis of a hang.
+///
+/// If the test returns within a second of its last drop, these drops were its teardown. A follower that exits because
+/// its leader was dropped first is then only a [warning](crate::Warning::Stop), even if it panics. This lasts until a
+/// second after the test has returned. An exit after a drop in the middle of the test still fails the test, and the
+/// report names the drop as a possible reason.
+///
+/// To keep healthy tests fast, stacks are recorded only if the test is known to be failing, or after a sign of a hang:
+/// a socket that a server neglects, an unanswered request, a call in flight or an expired `eventually`. A `Drop` is
+/// recognised by its symbol. So in a stripped executable, or if the `Drop` is inlined, it counts as an ordinary
+/// request, unless the thread is panicking.
+///
+/// # Peers that several tests share
+/// The owner of a peer decides what fails for its crashes and other incidents:
+///
+/// - **A group:** its init hook fails, when the group ends. `strict`, `allow` and `crashes = "ignore"` of a test also
+///   apply to what happens during that test.
+/// - **A shared hook:** the same. Nextest has no result for a hook, so there the report fails the next test that ends
+///   while no other test of the group runs.
+/// - **A static, or a test executable with its own `main`:** the run fails, with exit status 101, when the executable
+///   exits. The crash of a peer from [`start`](crate::start) is only a warning, because that peer is not linked.
+///   `strict` and `allow` of `peer::main!` apply, and `allow` of a test applies to what happens during that test. The
+///   test that starts the peer can allow `stop` and `leak` for the stop at the exit.
+/// - **An application that is no test executable:** a crash is only a warning, which the application prints when it
+///   exits. Its peers are then killed without a stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crashes {
-    /// The crash fails the test.
+    /// The crash fails the test. This is the default.
     Fail,
-    /// The crash is reported, and the test passes.
+    /// The crash is a [warning](crate::Warning::Crash).
     Report,
-    /// The crash is ignored.
+    /// The crash is silent, as are all other ends, panics and crashed children. A sanitizer's report still warns.
     Ignore,
 }
 
@@ -91,17 +155,27 @@ pub enum Crashes {
 /// runs after the time-out is killed, together with its descendants.
 ///
 /// A [`program`](crate::StartOptions::program) receives SIGTERM instead of the stop message that a node receives.
-/// `Close` closes the program's standard input.
+/// `Close` closes the program's standard input. A peer that is still booting, or is not ready yet, is killed at once.
 ///
 /// ```
 /// use peer::prelude::*;
 /// use std::time::Duration;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let options = StartOptions::new().shutdown(Shutdown::Graceful(Duration::from_secs(2)));
-/// let peer = peer::start(options).await?;
+/// let peer = ct_peer!(options).await?;
 /// peer.stop().await?;
 /// # Ok(()) }
 /// ```
+///
+/// # The usual ends of a stop
+/// A stop usually ends with status 0, or with death by SIGTERM or by the signal of `Shutdown::Signal`, also as a
+/// shell's status of 128 plus the signal. `nats-server` may also exit with status 1. After `Close`, a node may exit
+/// with status 1 or die of SIGKILL.
+///
+/// Any other end is a [warning](crate::Warning::Stop), and so is a stop that needs SIGKILL. Death by a crash signal,
+/// such as SIGSEGV or SIGABRT, fails the test. It is only a warning once a node has begun to obey `Halt`, because
+/// `exit` runs the destructors of C libraries while other threads still use them.
+#[doc(alias = "disconnect_timeout")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shutdown {
     /// Closes the control connection and returns at once.
@@ -118,6 +192,11 @@ pub enum Shutdown {
     /// During [`stop`](crate::Peer::stop) or [`restart`](crate::Peer::restart), a linked peer must exit within the
     /// time-out, either with status 0 or 143, or by SIGTERM. Otherwise the test fails, as it does after a crash. To let
     /// the test pass despite a failed stop, call [`exit_status`](crate::Peer::exit_status) after `stop`.
+    ///
+    /// The peers that still run at the end of the test are stopped in the same way, all at once. A failed stop is then
+    /// only a [warning](crate::Warning::Stop), because the peer may depend on another one that has already ended.
+    /// SIGSEGV, SIGBUS, SIGILL and SIGFPE still fail the test, and so does a death that the peer had announced before
+    /// the stop.
     Graceful(Duration),
     /// Sends the signal to the process, and waits up to the given time-out for the process to exit.
     Signal(Signal, Duration),
@@ -145,7 +224,7 @@ impl fmt::Display for Shutdown {
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let script = "trap 'echo bye; exit 3' INT; echo up; while :; do :; done";
 /// let options = StartOptions::new().program(("sh", ["-c", script])).ready(Ready::Line("up"));
-/// let peer = peer::start(options.shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(5)))).await?;
+/// let peer = ct_peer!(options.shutdown(Shutdown::Signal(Signal::Int, Duration::from_secs(5)))).await?;
 /// peer.stop().await?;
 /// assert_eq!(peer.output(), ["up", "bye"]);
 /// assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(3));
@@ -200,7 +279,7 @@ impl fmt::Display for Signal {
 /// #[remote]
 /// fn line() -> Option<String> { std::io::stdin().lock().lines().next()?.ok() }
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(StartOptions::new().input(peer::Input::Fed)).await?;
+/// let peer = ct_peer!({ input: peer::Input::Fed }).await?;
 /// peer.input("yes\n")?;
 /// assert_eq!(peer.call(line, ()).await?.as_deref(), Some("yes"));
 /// peer.end_input()?;
@@ -213,12 +292,13 @@ impl fmt::Display for Signal {
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let cat = peer::start(StartOptions::new().program("cat").input(Input::Fed)).await?;
+/// let cat = ct_peer!({ program: "cat", input: Input::Fed }).await?;
 /// cat.input("yes\n")?;
 /// cat.end_input()?;
 /// assert_eq!(cat.gone().await, Reason::Exited(0));
 /// # Ok(()) }
 /// ```
+#[doc(alias = "Stdio")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Input {
     /// Standard input is `/dev/null`: a read returns end-of-file.
@@ -226,6 +306,7 @@ pub enum Input {
     Empty,
     /// The test writes to standard input with [`Peer::input`](crate::Peer::input). A read blocks until the test has
     /// written.
+    #[doc(alias = "piped")]
     Fed,
 }
 

@@ -14,10 +14,11 @@ use tokio::sync::mpsc;
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
-/// let peer = peer::start(StartOptions::new().wait_boot(WaitBoot::No)).await?;
+/// let peer = ct_peer!({ wait_boot: WaitBoot::No }).await?;
 /// assert!(matches!(peer.state(), PeerState::Booting | PeerState::Running));
 /// # peer.stop().await?; Ok(()) }
 /// ```
+#[doc(alias = "wait_boot")]
 #[derive(Clone, Debug)]
 pub enum WaitBoot {
     /// The start waits until the peer has started, for at most this duration, which can be
@@ -54,7 +55,7 @@ impl fmt::Display for WaitBoot {
 /// let mut boots = peer::BootNotices::new();
 /// let exec = ("sh", ["-c", "exit 3"]);
 /// let options = peer::StartOptions::new().exec(exec).wait_boot(boots.tagged("server"));
-/// let peer = peer::start(options).await?;
+/// let peer = peer::ct_peer!(options).await?;
 /// let notice: peer::BootNotice = boots.recv().await?;
 /// assert_eq!((notice.tag.as_str(), notice.name.as_str()), ("server", peer.name()));
 /// let error = notice.outcome.unwrap_err();
@@ -80,7 +81,7 @@ pub struct BootNotice {
 /// let mut boots = peer::BootNotices::new();
 /// let mut peers = Vec::new();
 /// for _ in 0..4 {
-///     peers.push(peer::start(StartOptions::new().wait_boot(boots.tagged("first"))).await?);
+///     peers.push(ct_peer!({ wait_boot: boots.tagged("first") }).await?);
 /// }
 /// for _ in &peers {
 ///     let notice = boots.recv().await?;

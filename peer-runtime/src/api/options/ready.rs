@@ -18,7 +18,9 @@ pub(crate) use url::{Request, Server, Url};
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
 /// The start waits for the condition for as long as [`wait_boot`](crate::StartOptions::wait_boot) allows. If the
-/// program exits first, the start fails at once, and the error has the exit status and the last output.
+/// program exits first, the start fails at once, and the error has the exit status and the last output. Each restart
+/// waits for the condition again. `Tcp`, `Unix` and `Http` open a connection, so use [`Line`](Self::Line) for a server
+/// that accepts only one.
 ///
 /// A slow request or probe counts if it succeeds within that time. If one has no result after 5 s, another begins
 /// beside it, and further ones follow at growing intervals. The calls of a [`Check`](Self::Check) do not overlap.
@@ -27,16 +29,29 @@ pub(crate) use url::{Request, Server, Url};
 /// is not mistaken for the new one. If the condition already holds, the start fails with `is_bad_option` and spawns
 /// nothing. [`File`](Self::File) is an exception: if the file already exists, the start waits for it to change.
 ///
+/// That check misses an earlier server that fails the first attempt and passes a later one, or that opens the file
+/// again for each write. Ports from [`free_port`](crate::free_port) and paths in
+/// [`own_dir`](crate::StartOptions::own_dir) rule that out.
+///
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {
 /// let script = "echo listening on 7000; exec cat";
 /// let options = StartOptions::new().program("sh").args(["-c", script]).input(Input::Fed);
-/// let server = peer::start(options.ready(Ready::Line("listening"))).await?;
+/// let server = ct_peer!(options.ready(Ready::Line("listening"))).await?;
 /// assert_eq!(server.state(), PeerState::Running);
 /// server.stop().await?;
 /// # Ok(()) }
 /// ```
+///
+/// # Other hosts and networks
+/// | condition | on another host | in a test network |
+/// |---|---|---|
+/// | `Tcp`, `Http` | 127.0.0.1 and `localhost` stand for the peer's address | the same, from inside its namespace |
+/// | `Unix` | refused | works, except for abstract sockets |
+/// | `File` | refused | works |
+/// | `Probe` | runs there | runs in the peer's namespace |
+/// | `Check`, `CheckIp` | runs in the test | runs in the test, as its other clients do |
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ready(pub(crate) ReadyCondition);
 
@@ -56,7 +71,8 @@ pub(crate) enum ReadyCondition {
 
 #[expect(non_snake_case, non_upper_case_globals, reason = "users write them like the variants of an enum")]
 impl Ready {
-    /// Ready as soon as the process runs.
+    /// Ready as soon as the process runs. Unlike a program without the option `ready`, the program then counts as a
+    /// server and not as a tool, so its exit with status 0 is a [warning](crate::Warning::Exit).
     pub const Spawned: Self = Self(ReadyCondition::Spawned);
 
     /// Ready when a line on standard output or standard error contains this text. The line need not be complete,
@@ -68,7 +84,8 @@ impl Ready {
     /// Ready when this port on 127.0.0.1 accepts a connection, which is then closed. For a peer on another host, the
     /// port is checked at [`Peer::ip`](crate::Peer::ip).
     ///
-    /// Each test needs a port of its own: see [`free_port`](crate::free_port).
+    /// Each test needs a port of its own: see [`free_port`](crate::free_port). Some servers listen before they have
+    /// read their whole configuration; use [`Line`](Self::Line) or [`Check`](Self::Check) for those.
     ///
     /// The start fails with `is_bad_option`, before it spawns anything, if another process already listens there.
     pub fn Tcp(port: u16) -> Self {
@@ -83,8 +100,9 @@ impl Ready {
     /// Ready when this file exists and was created or changed after the start began, so a file from an earlier run does
     /// not count. A relative path is resolved against the program's working directory. The file may still be empty.
     ///
-    /// If a process opened the file for writing before the start, changes are ignored until that process closes the
-    /// file. If the file is a Unix socket, it must also accept a connection, as for [`Unix`](Self::Unix).
+    /// On Linux with glibc, if a process opened the file for writing before the start, changes are ignored until that
+    /// process closes the file. If the file is a Unix socket, it must also accept a connection, as for
+    /// [`Unix`](Self::Unix).
     ///
     /// ```
     /// use peer::prelude::*;
@@ -92,7 +110,7 @@ impl Ready {
     /// let file = std::env::temp_dir().join(peer::random_name("ready"));
     /// let script = r#"echo "$$" > "$1"; exec sleep 1000"#;
     /// let options = StartOptions::new().program(("sh", ["-c", script, "sh"])).args([&file]);
-    /// let server = peer::start(options.ready(Ready::File(&file))).await?;
+    /// let server = ct_peer!(options.ready(Ready::File(&file))).await?;
     /// server.stop().await?;
     /// # std::fs::remove_file(file)?; Ok(()) }
     /// ```
@@ -102,7 +120,7 @@ impl Ready {
 
     /// Ready when the probe `command` exits with status 0. Pass an executable, or a pair of an executable and its
     /// arguments. The probe runs repeatedly, with the peer's working directory and environment. Runs overlap only if
-    /// one takes more than 5 s.
+    /// one takes more than 5 s. If the start times out, its error includes the probe's last result.
     ///
     /// The probe also runs once before the peer is spawned, and must fail then; that run is killed after 5 s. So the
     /// probe should check once and exit, instead of waiting for the peer.
@@ -121,7 +139,7 @@ impl Ready {
     /// use peer::prelude::*;
     /// # #[tokio::main] async fn main() -> peer::Result {
     /// let redis = StartOptions::new().program("redis-server").args(["--port", "0", "--unixsocket", "redis.sock"]);
-    /// peer::start_link(redis.own_dir(true).ready(Ready::Unix("redis.sock"))).await?;
+    /// ct_peer!(redis.own_dir(true).ready(Ready::Unix("redis.sock"))).await?;
     /// # Ok(()) }
     /// ```
     pub fn Unix(path: impl Into<PathBuf>) -> Self {
@@ -137,8 +155,12 @@ impl Ready {
     /// [`Peer::ip`](crate::Peer::ip).
     ///
     /// The start fails with `is_bad_option` if another process already listens on the port, if the scheme is `https`,
-    /// or if the URL has a host name and the peer is in a test network. For TLS, for HTTP/2, or to send the request
-    /// through a proxy that is already running, use [`Check`](Self::Check).
+    /// or if the URL has a host name and the peer is in a test network. For TLS or HTTP/2, as on a gRPC port, use
+    /// [`Tcp`](Self::Tcp), or [`Check`](Self::Check) with a client. `Check` can also send the request through a proxy
+    /// that is already running.
+    ///
+    /// If the last request before the time-out got status 400 or a closed connection, the origin tries TLS and HTTP/2
+    /// on that port, so the failed start takes up to 2 s longer.
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -162,18 +184,20 @@ impl Ready {
         Self(ReadyCondition::Http(Url::new(url.as_ref()), Some(status)))
     }
 
-    /// Ready when this async closure returns `true`, `Some` or `Ok`, but not `Ok(false)` or `Some(false)`. The closure
-    /// is called repeatedly during each start and restart. If the start times out, its error includes the closure's
-    /// last error. If the closure panics, the start fails at once.
+    /// Ready when this async closure returns `true`, `Some` or `Ok`, by the rules of [`eventually`](crate::eventually):
+    /// `Ok(false)` and `Some(false)` mean "not yet". The closure is called repeatedly during each start and restart. If
+    /// the start times out, its error includes the closure's last error. If the closure panics, the start fails at
+    /// once.
     ///
     /// The closure is also called once before the program is spawned, and must report "not ready" then. So it should
-    /// check once and return, instead of waiting for the program. A call is cancelled after 5 s, and each cancellation
-    /// doubles that limit.
+    /// check once and return, instead of waiting for the program. The calls may share a lock, so they do not overlap: a
+    /// call is cancelled after 5 s, and each cancellation doubles that limit.
     ///
     /// Each call runs on its own thread of the test process, inside a tokio runtime that this library provides. So the
     /// closure may block, and the test needs no runtime. If the closure uses a client that starts its own runtime, run
-    /// that client in `tokio::task::spawn_blocking`. The thread belongs to no scope, so call
-    /// [`priv_dir`](crate::priv_dir) outside the closure.
+    /// that client in `tokio::task::spawn_blocking`, and return the client's result, not that of the task:
+    /// `async move || spawn_blocking(move || connect(port).is_ok()).await.unwrap()`. The thread belongs to no scope, so
+    /// call [`priv_dir`](crate::priv_dir) and [`free_port`](crate::free_port) outside the closure.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -185,7 +209,7 @@ impl Ready {
     ///     Ok(role) if role == "leader\n" => Ok(()),
     ///     other => Err(format!("its role is {other:?}")),
     /// });
-    /// peer::start_link(options.ready(is_leader)).await?;
+    /// ct_peer!(options.ready(is_leader)).await?;
     /// # Ok(()) }
     /// ```
     #[track_caller]
