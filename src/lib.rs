@@ -186,6 +186,9 @@ macro_rules! ct_peer_name {
 ///
 /// Needs the feature `harness`.
 ///
+/// Without this macro, the compiler reports that such a target has no `main`. Do not write your own `main`, because it
+/// would run no `#[peer_test]`. For another runner, use [`scenario`].
+///
 /// The test executable accepts libtest's flags and some additional flags, which `--help` lists. The book describes the
 /// flags (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and the slots that limit how
 /// many nodes run at once (`docs/src/groups.md`).
@@ -209,6 +212,38 @@ macro_rules! ct_peer_name {
 ///
 /// What the test itself prints is not captured. It goes to standard output at once, mixed with the harness's own
 /// output. With `--format json`, add `--logfile PATH` to write the JSON lines to a separate file.
+///
+/// Only failed tests show the output of their nodes, at most the last 16 MiB, of which each line takes about 110 bytes
+/// more than its text. With `--nocapture`, that output appears as it arrives. If more than 16 MiB wait to be printed,
+/// further lines are dropped and counted.
+///
+/// `--color`, `NO_COLOR` and `CLICOLOR` also apply to the colours that nodes print. Reports escape all other control
+/// characters of nodes, and JSON contains the unchanged text. In a GitHub Actions job, `##[` is printed as `## [`, and a
+/// leading `::` as `: :`, so that the output of a node is never a workflow command.
+///
+/// Of an error or a comment that is longer than 64 KiB, a report shows the first and the last 32 KiB.
+///
+/// # Result lines
+/// A hook has a line only if it did not pass, and a repeated test has one for each round. A shuffled run prints its
+/// seed. If a test passes but leaks processes, keeps its directory or leaves a thread blocked, a line on standard error
+/// says so. A test that waits for the slots of other runs is reported at the same intervals as one that runs long.
+///
+/// The verdict `FAILED (infrastructure)` needs the test to return the error itself. After `unwrap()`, or inside another
+/// error, the verdict is an ordinary failure. So are a missing program, a server that never calls `enter()`, a wrong
+/// option and a name in use.
+///
+/// # Ending early
+/// SIGINT or SIGTERM stops the running tests, and no further test starts. Cleanup may take 10 s. Each step may use half
+/// of the remaining time, but at least 0.5 s. A second interrupt kills the run, except a SIGTERM within 1 s of the first
+/// interrupt. Cargo itself ends at the first Ctrl-C, so the shell prompt appears before the summary, and a second Ctrl-C
+/// does not reach the run. If the run still exists 30 s after cargo has ended, the keeper kills it.
+///
+/// If a test calls `std::process::exit`, the run ends there and fails. The output names the test and its bundle, and has
+/// no line `test result`. If standard output, `--logfile` or `--junit` cannot be written, the run reports that once and
+/// fails. A closed pipe is not a failure.
+///
+/// A thread that still blocks 10 s after the end of its test, or 1 s after a time-out, is abandoned. From then on, its
+/// calls to nodes fail.
 ///
 /// # Other harnesses
 /// The default harness does not need this macro. With it, every `#[peer_test]` is also a `#[test]`, which `cargo test`
