@@ -33,5 +33,5 @@ fn give_up() {
 #[peer_test(nodes = 1)]
 async fn a_node_gives_up(nodes: Nodes) {
     nodes[0].cast(give_up, ());
-    assert_eq!(nodes[0].gone().await, Reason::Exited(3)); // without this line, the crash fails the test
+    assert_eq!(nodes[0].gone().await, Reason::Exited(3)); // a crash that the test does not read fails it
 }
