@@ -377,6 +377,7 @@ impl Peer {
     /// assert_eq!(printf.gone().await, Reason::Exited(0));
     /// assert_eq!(printf.output(), ["one", "two"]);
     /// # Ok(()) }
+    /// ```
     ///
     /// # How much is kept
     /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
@@ -391,7 +392,6 @@ impl Peer {
     /// | `output`, `all_output` | It panics, and says why the part is lost. |
     /// | `wait_for_line` | It fails at once. With `from_now`, it needs only what follows. |
     /// | `next_line` | It fails once, and then continues behind the loss. |
-    /// ```
     #[doc(alias("stdout", "stderr", "wait_with_output"))]
     #[track_caller]
     pub fn output(&self) -> Vec<Line> {
