@@ -76,18 +76,17 @@ pub use inert::*;
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_harness::{Member, Rank, ScenarioResult, TestStatus, comment, scenario, skip};
+pub use peer_harness::{Member, Rank, ScenarioResult, scenario, skip};
 #[cfg(all(unix, feature = "erlang"))]
 pub use peer_runtime::erlang;
 #[cfg(unix)]
 pub use peer_runtime::node;
 #[cfg(unix)]
 pub use peer_runtime::{
-    Address, Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec,
-    Failure, Host, Input, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, Peer, PeerDown, PeerState,
-    Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Shutdown, Signal, Start, StartOptions, Stop,
-    UNLIMITED, WaitBoot, Warning, allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port,
-    mailbox, priv_dir, random_name, start, start_link,
+    Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec, Failure,
+    Host, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, PeerDown, PeerState, Ready, Reason,
+    Recipient, RemoteFn, RemotePanic, Result, Scope, Signal, Start, Stop, WaitBoot, Warning, allow, barrier, block_on,
+    cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Disk, Endpoint, FileLoss, PowerLoss};
@@ -103,9 +102,44 @@ pub use peer_macros::remote;
 pub use peer_macros::{__ct_peer, __ct_peer_name};
 #[cfg(feature = "test")]
 pub use peer_macros::{
-    end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite, init_per_testcase, peer_group,
-    peer_test, peer_test as test,
+    end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite, init_per_testcase,
+    peer_test as test,
 };
+
+// Rustdoc drops the aliases of an item that it inlines from another crate, but keeps those of the re-export.
+#[cfg(all(unix, feature = "test"))]
+#[doc(alias("tc_status"))]
+pub use peer_harness::TestStatus;
+#[cfg(all(unix, feature = "test"))]
+#[doc(alias("ct:comment"))]
+pub use peer_harness::comment;
+#[cfg(feature = "test")]
+#[doc(alias("groups", "sequence", "parallel", "shuffle", "repeat_until_any_fail"))]
+pub use peer_macros::peer_group;
+#[cfg(feature = "test")]
+#[doc(alias("testcase", "timetrap", "multiply_timetraps"))]
+pub use peer_macros::peer_test;
+#[cfg(unix)]
+#[doc(alias("pid"))]
+pub use peer_runtime::Address;
+#[cfg(unix)]
+#[doc(alias("Stdio"))]
+pub use peer_runtime::Input;
+#[cfg(unix)]
+#[doc(alias("server_ref", "Child"))]
+pub use peer_runtime::Peer;
+#[cfg(unix)]
+#[doc(alias("disconnect_timeout"))]
+pub use peer_runtime::Shutdown;
+#[cfg(unix)]
+#[doc(alias("Command"))]
+pub use peer_runtime::StartOptions;
+#[cfg(unix)]
+#[doc(alias("infinity"))]
+pub use peer_runtime::UNLIMITED;
+#[cfg(unix)]
+#[doc(alias("tempdir"))]
+pub use peer_runtime::priv_dir;
 
 /// The items that generated code uses. Not public API: they change without notice.
 #[doc(hidden)]

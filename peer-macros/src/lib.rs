@@ -35,56 +35,48 @@ pub fn node_remote(arguments: TokenStream, item: TokenStream) -> TokenStream {
 }
 
 #[doc = include_str!("docs/peer_test.md")]
-#[doc(alias("testcase", "timetrap", "multiply_timetraps"))]
 #[proc_macro_attribute]
 pub fn peer_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
     peer_test::expand(arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/peer_group.md")]
-#[doc(alias("groups", "groups/0", "sequence", "parallel", "shuffle", "repeat_until_any_fail"))]
 #[proc_macro_attribute]
 pub fn peer_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
     peer_group::expand(arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_group.md")]
-#[doc(alias = "init_per_group/2")]
 #[proc_macro_attribute]
 pub fn init_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("init_per_group", "InitPerGroup", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_group.md")]
-#[doc(alias = "end_per_group/2")]
 #[proc_macro_attribute]
 pub fn end_per_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("end_per_group", "EndPerGroup", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_testcase.md")]
-#[doc(alias = "init_per_testcase/2")]
 #[proc_macro_attribute]
 pub fn init_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("init_per_testcase", "InitPerTestcase", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_testcase.md")]
-#[doc(alias = "end_per_testcase/2")]
 #[proc_macro_attribute]
 pub fn end_per_testcase(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("end_per_testcase", "EndPerTestcase", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_suite.md")]
-#[doc(alias = "init_per_suite/1")]
 #[proc_macro_attribute]
 pub fn init_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("init_per_suite", "InitPerSuite", arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/end_per_suite.md")]
-#[doc(alias = "end_per_suite/1")]
 #[proc_macro_attribute]
 pub fn end_per_suite(arguments: TokenStream, item: TokenStream) -> TokenStream {
     hook::expand("end_per_suite", "EndPerSuite", arguments.into(), item.into()).into()

@@ -39,7 +39,6 @@ use super::everywhere;
 /// }
 /// # fn main() {}
 /// ```
-#[doc(alias = "{skip, Reason}")]
 pub fn skip(why: impl Into<String>) -> ! {
     let why = truncate::text(&why.into()).into_owned();
     scope::scope().panics().skip(&why);
@@ -82,7 +81,6 @@ pub fn ct_peer_or_skip(path: &str, options: StartOptions) -> impl Future<Output 
 /// }
 /// # fn main() {}
 /// ```
-#[doc(alias("ct:comment", "ct:comment/1"))]
 pub fn comment(text: impl Into<String>) {
     let text = truncate::text(&text.into()).into_owned();
     if everywhere::comment(&text) {

@@ -67,7 +67,6 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 /// command such as `prlimit` or `nice`.
 ///
 /// A peer inherits no open files. It has no terminal, unless [`detached`](Self::detached) is `false`.
-#[doc(alias("start_options", "Command"))]
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {

@@ -18,7 +18,6 @@ use peer_base::diag::reason::Reason;
 /// assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
 /// # Ok(()) }
 /// ```
-#[doc(alias = "peer_state")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerState {
     /// The process was spawned, but the peer has not finished starting.

@@ -45,7 +45,6 @@ use crate::diag::state::PeerState;
 /// peer.stop().await?;
 /// # Ok(()) }
 /// ```
-#[doc(alias("server_ref", "Child"))]
 #[derive(Clone)]
 pub struct Peer {
     // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they would hide those of

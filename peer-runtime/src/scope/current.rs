@@ -158,7 +158,6 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 ///   instead.
 /// - Under nextest, each test has a process of its own, and so starts its own server. A hook with
 ///   `#[init_per_suite(shared)]` starts only one.
-#[doc(alias = "spawn")]
 pub fn start(options: impl Into<StartOptions>) -> Start {
     scope().start(options.into(), false)
 }
@@ -182,7 +181,6 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// let peer = peer::start_link(()).await?;
 /// # Ok(()) } // the program's scope ends here, and the peer with it
 /// ```
-#[doc(alias = "spawn")]
 pub fn start_link(options: impl Into<StartOptions>) -> Start {
     scope().start_on_loan(options.into(), loan())
 }
@@ -220,7 +218,6 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// assert_eq!(peer::priv_dir()?, directory);
 /// # Ok(()) }
 /// ```
-#[doc(alias = "tempdir")]
 pub fn priv_dir() -> Result<PathBuf, Error> {
     lending("priv_dir")?.resources().priv_dir.make().map(crate::resources::shortened)
 }

@@ -21,7 +21,6 @@ use crate::util::setting;
 /// let options = StartOptions::new().wait_boot(WaitBoot::For(peer::UNLIMITED));
 /// assert!(format!("{options}").contains("unlimited"));
 /// ```
-#[doc(alias = "infinity")]
 pub const UNLIMITED: Duration = Duration::MAX;
 
 /// How long a peer may take from its start until it reports `started`.

@@ -29,7 +29,6 @@ use peer_base::util::timeouts;
 /// }
 /// # fn main() {}
 /// ```
-#[doc(alias = "tc_status")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum TestStatus {

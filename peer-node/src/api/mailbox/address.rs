@@ -81,7 +81,6 @@ impl<T> From<Address<T>> for Recipient {
 /// assert_eq!(inbox.recv().await?, "hello");
 /// # Ok(()) }
 /// ```
-#[doc(alias = "pid")]
 #[derive(Serialize, Deserialize)]
 #[serde(bound = "")]
 pub struct Address<T> {

@@ -57,7 +57,6 @@ impl Connection {
 /// let options = StartOptions::new().peer_down(PeerDown::Continue);
 /// assert!(options.to_string().contains("peer_down: Continue"));
 /// ```
-#[doc(alias = "peer_down")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PeerDown {
     /// The peer is down, and [`Peer::stop`](crate::Peer::stop) fails with `is_noproc`. In OTP's terms, the control
@@ -175,7 +174,6 @@ pub enum Crashes {
 /// Any other end is a [warning](crate::Warning::Stop), and so is a stop that needs SIGKILL. Death by a crash signal,
 /// such as SIGSEGV or SIGABRT, fails the test. It is only a warning once a node has begun to obey `Halt`, because
 /// `exit` runs the destructors of C libraries while other threads still use them.
-#[doc(alias = "disconnect_timeout")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shutdown {
     /// Closes the control connection and returns at once.
@@ -298,7 +296,6 @@ impl fmt::Display for Signal {
 /// assert_eq!(cat.gone().await, Reason::Exited(0));
 /// # Ok(()) }
 /// ```
-#[doc(alias = "Stdio")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Input {
     /// Standard input is `/dev/null`: a read returns end-of-file.

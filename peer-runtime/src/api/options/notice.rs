@@ -18,7 +18,6 @@ use tokio::sync::mpsc;
 /// assert!(matches!(peer.state(), PeerState::Booting | PeerState::Running));
 /// # peer.stop().await?; Ok(()) }
 /// ```
-#[doc(alias = "wait_boot")]
 #[derive(Clone, Debug)]
 pub enum WaitBoot {
     /// The start waits until the peer has started, for at most this duration, which can be
