@@ -1,4 +1,5 @@
-//! The examples of the book that need Erlang. The doctests only compile them, so that they pass without it.
+//! The examples of the book and the API documentation that need Erlang. The doctests only compile them, so that they
+//! pass without it.
 
 use peer::erlang::{self, Atom, Caller, Class, Erlang};
 use peer::prelude::*;
@@ -6,8 +7,8 @@ use support::installed::installed;
 
 #[peer_test]
 async fn the_examples_are_those_of_the_book() {
-    /// These need a project or an installation of the reader.
-    const NOT_RUN: [&str; 2] = ["orders_are_accepted", "old_and_new_nodes_connect"];
+    /// It needs a project of the reader.
+    const NOT_RUN: &str = "orders_are_accepted";
     let code = |text: &str| -> String {
         text.lines()
             .map(str::trim)
@@ -16,7 +17,7 @@ async fn the_examples_are_those_of_the_book() {
     };
     let here = code(include_str!("book.rs"));
     let blocks = include_str!("../../docs/src/erlang.md").split("```").filter(|block| block.starts_with("rust"));
-    let blocks: Vec<_> = blocks.filter(|block| !NOT_RUN.iter().any(|name| block.contains(name))).collect();
+    let blocks: Vec<_> = blocks.filter(|block| !block.contains(NOT_RUN)).collect();
     assert!(!blocks.is_empty());
     for block in blocks {
         let (attributes, example) = block.split_once('\n').unwrap();

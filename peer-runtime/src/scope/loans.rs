@@ -1,4 +1,6 @@
 //! Keeps what a thread of a pool has taken from a scope, when the test that started the pool ends. See [`Loan`].
+//!
+//! If the thread outlives its test, the loan lasts until the tests that were running have ended.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -8,9 +8,9 @@
 //! Child processes have no wrappers. Tracing them would protect their calls, but would lock out debuggers and
 //! sanitizers.
 //!
-//! One listener serves all networks. Only the harness's worker threads install the filter, after the I/O thread has
-//! started, so libtest's threads, the keeper and the nodes never have it. It is not applied to the threads that already
-//! exist, because plain tests could then no longer use `sudo`.
+//! One listener serves all networks, and lives as long as any thread has the filter. Only the harness's worker threads
+//! install the filter, after the I/O thread has started, so libtest's threads, the keeper and the nodes never have it.
+//! It is not applied to the threads that already exist, because plain tests could then no longer use `sudo`.
 
 use std::cell::Cell;
 use std::io;

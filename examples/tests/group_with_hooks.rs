@@ -1,0 +1,20 @@
+//! Shares two nodes between the tests of a module.
+
+use peer::prelude::*;
+
+#[peer_group(timetrap = "30s")]
+mod with_two_nodes {
+    use super::*;
+
+    struct Cluster(Vec<Peer>);
+
+    #[init_per_group] // its nodes run until the group ends
+    async fn start() -> peer::Result<Cluster> {
+        Ok(Cluster(vec![ct_peer!().await?, ct_peer!().await?]))
+    }
+
+    #[peer_test(nodes = 1)] // and one node of its own
+    async fn a_new_node_joins(nodes: Nodes, cluster: &Cluster) {
+        assert!(cluster.0.iter().all(|member| member.name() != nodes[0].name()));
+    }
+}
