@@ -14,38 +14,54 @@ struct Postgres {
 
 #[init_per_suite(shared)] // runs once, before the first test
 async fn start() -> peer::Result<Postgres> {
-    let template = priv_dir()?.join("data");
-    let initdb = ct_peer!({ program: "initdb", args: ["--no-sync", "--auth=trust", "-U", "postgres", &template] });
-    assert_eq!(initdb.await?.gone().await, Reason::Exited(0));
-    Ok(Postgres { port: serve(&template).await?, template })
-}
+    let empty = priv_dir()?.join("data");
+    let initdb = ct_peer!({ program: "initdb", args: ["--no-sync", "--auth=trust", "-U", "postgres", &empty] }).await?;
+    assert_eq!(initdb.gone().await, Reason::Exited(0));
 
-/// Starts a server on its own copy of the directory `data`, and returns its port.
-async fn serve(data: &Path) -> peer::Result<u16> {
-    let port = free_port()?;
-    let probe =
-        r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' data/postmaster.pid); true"#;
-    ct_peer!({
-        program: "postgres",
-        args: ["-D", "data", "-p", port, "-h", "127.0.0.1", "-k", "", "-c", "dynamic_shared_memory_type=mmap"],
-        own_dir: true,
-        files: [data],
-        ready: Ready::Probe(("sh", ["-c", probe, &port.to_string()])),
-        shutdown: Shutdown::Signal(Signal::Int, Duration::from_secs(20)),
-    })
-    .await?;
-    Ok(port)
+    // A first server runs your migrations. Each new database inherits the schema of `template1`.
+    let setup = serve(&empty).await?;
+    sql(setup.port("db"), "template1", "CREATE TABLE users (id int PRIMARY KEY)").await?;
+    setup.stop().await?;
+    let template = setup.priv_dir()?.join("data");
+    Ok(Postgres { port: serve(&template).await?.port("db"), template })
 }
 
 #[peer_test]
-fn uses_the_shared_server(postgres: &Postgres) -> peer::Result {
-    std::net::TcpStream::connect(("127.0.0.1", postgres.port))?; // connect as the user `postgres`
-    Ok(())
+async fn has_a_database_on_the_shared_server(postgres: &Postgres) -> peer::Result {
+    sql(postgres.port, "postgres", "CREATE DATABASE first").await?;
+    sql(postgres.port, "first", "INSERT INTO users VALUES (1)").await
 }
 
 #[peer_test]
 async fn has_a_server_of_its_own(postgres: &Postgres) -> peer::Result {
-    let port = serve(&postgres.template).await?;
-    std::net::TcpStream::connect(("127.0.0.1", port))?;
+    let server = serve(&postgres.template).await?;
+    server.restart().await?;
+    sql(server.port("db"), "template1", "INSERT INTO users VALUES (1)").await
+}
+
+/// Starts a server on a copy of the directory `data`.
+async fn serve(data: &Path) -> peer::Result<Peer> {
+    let port = free_port()?;
+    // Once the server is ready, `ipcrm` tells the kernel to remove its shared memory when it ends.
+    let probe =
+        r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' data/postmaster.pid); true"#;
+    let server = ct_peer!({
+        name: ct_peer_name!("postgres"),
+        program: "postgres",
+        args: ["-D", "data", "-p", port, "-h", "127.0.0.1", "-k", "", "-c", "dynamic_shared_memory_type=mmap"],
+        ports: [("db", port)],
+        own_dir: true,
+        files: [data],
+        ready: Ready::Probe(("sh", ["-c", probe, &port.to_string()])),
+        shutdown: Shutdown::Signal(Signal::Int, Duration::from_secs(20)),
+    });
+    Ok(server.await?)
+}
+
+/// Stands for your own client.
+async fn sql(port: u16, database: &str, text: &str) -> peer::Result {
+    let url = format!("postgres://postgres@127.0.0.1:{port}/{database}");
+    let psql = ct_peer!({ program: "psql", args: [url, "-c", text] }).await?;
+    assert_eq!(psql.gone().await, Reason::Exited(0));
     Ok(())
 }

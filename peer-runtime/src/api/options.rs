@@ -298,7 +298,7 @@ impl StartOptions {
     /// Starts a program that is not a node. Pass a path, a name in `PATH`, or a pair of a program and its leading
     /// arguments. Like a node, the program is linked to the scope, and has a console, a state and an exit status. It
     /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
-    /// `("setpriv", ["--reuid=nobody", "postgres"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
+    /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
     /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
     /// with SIGTERM; see [`Shutdown`].

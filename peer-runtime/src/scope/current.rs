@@ -189,7 +189,7 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// corresponds to Common Test's `priv_dir`.
 ///
 /// The first call creates the directory, and all threads of the scope share it. If the executable is inside cargo's
-/// target directory, the directory is created in that directory's `tmp`; otherwise it is created in the system's
+/// target directory, the directory is created in that directory's `tmp`; otherwise, or if that fails, in the system's
 /// temporary directory (`TMPDIR`, or `/tmp`). Its name is `<executable>-<test>-<ospid>-<n>`, with `::` replaced by `-`,
 /// so that no two tests, runs or attempts share a directory. The directory of an `#[init_per_group]` hook belongs to
 /// its group.
