@@ -26,8 +26,8 @@ const NEXT_SYNC: Duration = Duration::from_millis(250);
 ///
 /// A sync is a system call such as `fsync` on a file or directory in the peer's directory. Sync faults do not affect
 /// writes to a file that was opened with `O_SYNC` or `O_DSYNC`. A new sync fault replaces the previous one. A sync
-/// does not save what is written while it is held or delayed. A write in the moment before the test process sees the
-/// sync can be saved, unless the peer is [`fillable`](crate::StartOptions::fillable).
+/// does not save what is written while it is held or delayed. But it can save what another thread writes just after the
+/// sync has begun. To rule that out, as for a group commit, set [`fillable`](crate::StartOptions::fillable).
 ///
 /// Every method fails with `is_bad_option` if the peer does not have the option `disk`.
 ///
