@@ -137,6 +137,18 @@ impl Finding {
         self.parties().iter().chain(self.unordered()).any(|it| it.is_alike(party))
     }
 
+    /// Returns the finding without its list of a lock's possible holders, if the `earlier` findings show all of those.
+    pub(crate) fn without_repeated_holders(&self, earlier: &[&Self]) -> Self {
+        let mut finding = self.clone();
+        if let Self::Chain(chain) | Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. }) = &mut finding
+            && let End::AnyOf(holders) = &chain.end
+            && holders.iter().all(|holder| earlier.iter().any(|it| it.shows(holder)))
+        {
+            chain.end = End::Unknown;
+        }
+        finding
+    }
+
     /// The finding's source locations, each with its node. The most important location comes first.
     pub fn sites(&self) -> Vec<(&NodeId, &Location)> {
         let of_parties = self.parties().iter().filter_map(|party| Some((&party.node, party.trace.location()?)));

@@ -15,8 +15,14 @@ const UNKNOWN: &str = "the cause is unknown";
 /// Renders the first cause as the block of text that opens a report.
 pub(crate) fn block(cause: &FirstCause) -> String {
     let mut parts = Vec::new();
+    let proofs: Vec<&Finding> = cause.proofs.iter().map(|proof| &proof.finding).collect();
+    let after = |earlier: &[&Finding], it: &Counted| Counted {
+        finding: it.finding.without_repeated_holders(earlier),
+        others: it.others.clone(),
+    };
     for (at, proof) in cause.proofs.iter().enumerate() {
-        parts.push(format!("{}{}", if at == 0 { "" } else { "also, " }, counted(proof, !is_one_event(cause))));
+        let text = counted(&after(&proofs[..at], proof), !is_one_event(cause));
+        parts.push(format!("{}{text}", if at == 0 { "" } else { "also, " }));
     }
     for path in &cause.paths {
         // If the request or call is waiting at a point that a proof already shows, do not repeat the source lines.
@@ -24,7 +30,7 @@ pub(crate) fn block(cause: &FirstCause) -> String {
         parts.push(match (&path.finding, path.finding.parties()) {
             (Finding::Request(request), [only]) if is_shown(only) => format!("{} because of this", unanswered(request)),
             (Finding::Call(call), [only]) if is_shown(only) => runs(call).lines().take(1).collect(),
-            _ => counted(path, false),
+            _ => counted(&after(&proofs, path), false),
         });
     }
     let facts: Vec<String> = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).collect();

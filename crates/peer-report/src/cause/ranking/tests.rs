@@ -279,3 +279,19 @@ fn a_node_that_lacks_several_kinds_of_tasks_has_another_role() {
     assert_eq!(lacks(&[("b", 1), ("b", 2)]), None);
     assert_eq!(lacks(&[("b", 1), ("b", 2), ("c", 3)]).as_deref(), Some("c"));
 }
+
+#[test]
+fn threads_at_one_lock_are_listed_once_as_its_holders() {
+    let blocked = |at| party("a", at, Activity::BlocksRuntime);
+    let waits =
+        |at, others: [u32; 2]| Chain { parties: vec![blocked(at)], end: End::AnyOf(others.map(blocked).into()) };
+    let lists = |second| {
+        let mut through_a_task = waits(20, [10, 30]);
+        through_a_task.parties.insert(0, party("a", 40, Activity::Waits(Some(WaitKind::Join))));
+        let stalls = vec![waits(10, [20, 30]), waits(20, second)];
+        let evidence = time_out(Hang { stalls, requests: vec![request("a", through_a_task)], ..Hang::default() });
+        crate::render::findings::block(&rank(&evidence).cause.unwrap()).matches("holder is unknown").count()
+    };
+    assert_eq!(lists([10, 30]), 1);
+    assert_eq!(lists([10, 50]), 2, "a list with a new thread stays");
+}
