@@ -253,7 +253,8 @@ macro_rules! ct_peer_name {
 ///
 /// `--color`, `NO_COLOR` and `CLICOLOR` also apply to the colours that nodes print. Reports escape all other control
 /// characters of nodes, and JSON contains the unchanged text. In a GitHub Actions job, `##[` is printed as `## [`, and a
-/// leading `::` as `: :`, so that the output of a node is never a workflow command.
+/// leading `::` as `: :`, so that the output of a node is never a workflow command. What the test process
+/// prints itself is not changed.
 ///
 /// Of an error or a comment that is longer than 64 KiB, a report shows the first and the last 32 KiB.
 ///

@@ -25,7 +25,8 @@ use super::everywhere;
 /// middle.
 ///
 /// A skip hides no failure. A test still fails if an earlier attempt has failed, if one of its peers has crashed
-/// unnoticed before the skip, or if it has leaked a process under `leaks = "fail"`.
+/// unnoticed before the skip, or if it has leaked a process under `leaks = "fail"`. The same holds for an init hook
+/// and its group.
 ///
 /// ```no_run
 /// use peer::prelude::*;
