@@ -28,6 +28,7 @@ pub(crate) mod erlang;
 #[cfg_attr(not(feature = "erlang"), path = "origin/erlang_peer/none.rs")]
 mod erlang_peer;
 mod executable;
+mod follow;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod footprint;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]

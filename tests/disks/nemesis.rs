@@ -90,3 +90,35 @@ async fn a_stall_names_the_files_that_the_power_loss_took() -> peer::Result {
     assert!(!failure.contains("Nemesis::recovery"), "{failure}");
     Ok(())
 }
+
+#[remote]
+fn sync_file(name: String) -> peer::Result {
+    Ok(std::fs::File::create(name)?.sync_all()?)
+}
+
+#[peer_test(nodes = 2, disks, strict)]
+async fn a_sync_of_a_matching_file_triggers_a_fault(nodes: Nodes) -> peer::Result {
+    let is_down = |rank: usize| matches!(nodes[rank].state(), PeerState::Down(_));
+    let workload = async {
+        while !is_down(1) {
+            nodes[0].call(sync_file, ("data".to_owned(),)).await?;
+            // The fault may end this call.
+            let _ = nodes[1].call(sync_file, ("7.wal".to_owned(),)).await;
+        }
+        assert!(!is_down(0));
+        Ok(())
+    };
+    let hour = Duration::from_secs(3600);
+    Nemesis::new(&nodes).faults([Fault::kill().when_synced("*.wal")]).lasting(hour..hour).run(hour, workload).await
+}
+
+#[peer_test(nodes = 1, disks)]
+async fn only_the_targets_of_a_power_loss_need_disks(nodes: Nodes) -> peer::Result {
+    let both = [nodes[0].clone(), ct_peer!({ disk: false, label: "proxy" }).await?];
+    let run = async |nemesis: Nemesis<'_>| nemesis.run(Duration::ZERO, std::future::pending()).await;
+    for fault in [Fault::power_off(), Fault::power_off().of_all()] {
+        says(run(Nemesis::new(&both).faults([fault])).await.unwrap_err(), &["`proxy` (rank 1) has no disk"]);
+    }
+    nodes[0].call(sync_file, ("data".to_owned(),)).await?;
+    run(Nemesis::new(&both).schedule("peer schedule 1\npower_off 0 for 1ms\nend")).await
+}

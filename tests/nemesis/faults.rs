@@ -92,6 +92,38 @@ async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
 }
 
 #[peer_test(nodes = 1)]
+async fn without_progress_faults_follow_each_other_and_only_the_end_needs_a_success(nodes: Nodes) {
+    let history = History::<Registers<u64>>::new();
+    let workload =
+        history.clients(1, async |client| drop(client.read("x", ready(Err::<Option<u64>, _>("no quorum"))).await));
+    let nemesis = playing(&nodes, "pause 0 for 1ms\nkill 0 for 2ms").progress(0).recovery(SHORT);
+    says(
+        nemesis.run(Duration::ZERO, workload).await.unwrap_err(),
+        &["no operation succeeded", "after `kill 0 for 2ms`"],
+    );
+}
+
+#[peer_test]
+async fn a_slow_node_stops_and_runs_in_turns() -> peer::Result {
+    let nodes = [ct_peer!(server("")).await?];
+    let is_stopped = || {
+        let status = std::fs::read_to_string(format!("/proc/{}/stat", nodes[0].os_pid().unwrap())).unwrap();
+        status.rsplit(") ").next().unwrap().starts_with(['T', 't'])
+    };
+    let workload = async {
+        for expected in [true, false, true, false, true] {
+            while is_stopped() != expected {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    };
+    playing(&nodes, "slow 50% 0 for 1h").run(Duration::ZERO, workload).await?;
+    assert!(!is_stopped());
+    Ok(())
+}
+
+#[peer_test(nodes = 1)]
 async fn a_role_without_a_node_fails(nodes: Nodes) {
     let nemesis = playing(&nodes, "kill leader for 1s").role("leader", || ready(Err::<Peer, _>("split vote")));
     let failure = nemesis.recovery(SHORT).run(Duration::ZERO, pending()).await.unwrap_err();
@@ -119,6 +151,11 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         (playing(&nodes, "custom leave 0 for 1s"), "line 2, `custom leave 0 for 1s`: there is no custom fault `leave`"),
         (with(idle("leave")).beside([idle("Leave")]), "two different custom faults have the name"),
         (with(idle("a\nb")), "cannot be the name of a custom fault"),
+        (with(Fault::slow(1.0)), "the share must be above 0 and below 1"),
+        (with(Fault::kill().when(" ")), "cannot be the text of a trigger"),
+        (with(Fault::kill().when_synced("wal/*")), "add `disks`"),
+        (with(Fault::kill().after(SHORT..SHORT)), "`after(..)` needs `when(..)`"),
+        (playing(&nodes, "kill 0 for 1s where leader is 0"), "there is no role `leader`"),
         (Nemesis::new(&[]), "no nodes"),
     ] {
         says(nemesis.run(SHORT, async { panic!("the workload started") }).await.unwrap_err(), &[why]);

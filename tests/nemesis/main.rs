@@ -2,6 +2,7 @@
 //! planted bugs.
 #![allow(missing_docs, clippy::unwrap_used, reason = "tests")]
 
+mod campaigns;
 mod custom;
 mod faults;
 mod files;
@@ -10,7 +11,9 @@ mod lanes;
 mod page;
 mod recovery;
 mod reports;
+mod roles;
 mod saved;
+mod triggers;
 mod workloads;
 
 peer::main!();

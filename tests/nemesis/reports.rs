@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::history::{History, KeyValue, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use support::dumps::{bundles, dumping, text};
 use support::{DEADLINE, Folder, Ran, driven, run, says};
+
+use crate::faults::playing;
 
 #[remote]
 fn append(key: String, value: String) -> peer::Result<String> {
@@ -68,11 +71,17 @@ async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
         "--ignored --exact reports::forgetful",
     ]);
     assert!(matches!(History::<KeyValue>::load(first.bundle.join("history.bin"))?.verdict(), Verdict::Invalid(_)));
-    first.ran.says(&[&format!("schedule.txt PEER_SEED={} ", first.suggests("PEER_SEED"))]);
+    first.ran.says(&[&format!("played.txt PEER_SEED={} ", first.suggests("PEER_SEED"))]);
     says(text(first.bundle.join("history.txt")), &["client 1  \"x\"  append \"<b>\""]);
-    for variable in ["PEER_SEED", "PEER_NEMESIS"] {
-        let again = fail(&[(variable, first.suggests(variable))]);
-        assert_eq!(text(again.bundle.join("schedule.txt")), text(first.bundle.join("schedule.txt")), "{variable}");
+    let [drawn, played] = ["schedule.txt", "played.txt"].map(|file| first.bundle.join(file));
+    for (variable, value, expected) in [
+        ("PEER_SEED", first.suggests("PEER_SEED"), &drawn),
+        ("PEER_NEMESIS", drawn.to_str().unwrap(), &drawn),
+        ("PEER_NEMESIS", first.suggests("PEER_NEMESIS"), &played),
+        ("PEER_NEMESIS", first.bundle.to_str().unwrap(), &played),
+    ] {
+        let again = fail(&[(variable, value)]);
+        assert_eq!(text(again.bundle.join("schedule.txt")), text(expected), "{variable}={value}");
     }
     Ok(())
 }
@@ -86,12 +95,67 @@ async fn shrinking_leaves_the_fault_that_matters() {
     fail(&[("PEER_NEMESIS", failed.suggests("PEER_NEMESIS"))]).ran.says(&["injected 1 of 1 fault", "not linearizable"]);
 }
 
+#[remote]
+fn panic_in_a_thread() {
+    std::thread::spawn(|| panic!("the log has a gap")).join().unwrap_err();
+}
+
+/// A kill makes the node panic, which shows at another line in every second run. A pause alone fails in another way.
+#[peer_test(nodes = 1)]
+#[ignore = "another test runs it"]
+async fn one_cause_at_two_lines(nodes: Nodes) -> peer::Result {
+    static RUNS: AtomicUsize = AtomicUsize::new(0);
+    let (before, is_first) = (nodes[0].os_pid(), RUNS.fetch_add(1, Ordering::Relaxed) == 0);
+    playing(&nodes, "kill 0 for 1ms\npause 0 for 1ms").run(Duration::ZERO, std::future::pending()).await?;
+    if nodes[0].os_pid() == before {
+        return Err("nothing was restarted".into());
+    }
+    nodes[0].call(panic_in_a_thread, ()).await?;
+    assert!(is_first, "the final read failed");
+    Err("no operation succeeded".into())
+}
+
+#[peer_test(weight = 2)]
+async fn shrinking_compares_first_causes_and_keeps_another_failure() {
+    let folder = Folder::new();
+    let ran = run(dumping(driven!("one_cause_at_two_lines"), &folder).env("PEER_SHRINK", "10m")).failed();
+    ran.says(&["1 fault (`kill 0 for 1ms`), try 1 of 3: failed\n", "shrunk to 1 fault, which failed 10 of 10 runs"]);
+    let [(other, summary), _] = bundles(&folder);
+    says(&summary["cause"], &["nothing was restarted"]);
+    let line = ran.stderr.lines().find(|line| line.contains("the other failure: ")).expect(&ran.stderr);
+    says(line, &["nothing was restarted", other.to_str().unwrap()]);
+}
+
+#[peer_test(nodes = 1, repeat = 3)]
+#[ignore = "another test runs it"]
+async fn repeated(nodes: Nodes) -> peer::Result {
+    let brief = Duration::from_millis(1)..Duration::from_millis(2);
+    Nemesis::new(&nodes).lasting(brief.clone()).gaps(brief).run(Duration::ZERO, std::future::pending()).await
+}
+
+#[peer_test]
+async fn each_round_that_passes_prints_its_own_seed() {
+    let seeds = || {
+        let ran = run(driven!("repeated").env("PEER_SEED", "7").args(["--format", "json"])).passed();
+        let lines = ran.stderr.lines().filter_map(|line| line.split_once("the nemesis injected 2 faults; PEER_SEED="));
+        let seeds: Vec<String> = lines.map(|(_, seed)| seed.to_owned()).collect();
+        seeds
+            .iter()
+            .for_each(|seed| says(&ran.stdout, &[&format!("[\"the nemesis injected 2 faults; PEER_SEED={seed}\"]")]));
+        seeds
+    };
+    let first = seeds();
+    assert!(first.len() == 3 && first[0] == "7" && first[1] != "7" && first[1] != first[2], "{first:?}");
+    assert_eq!(seeds(), first);
+}
+
 #[peer_test(weight = 2)]
 async fn damaged_files_and_invalid_variables_are_refused() -> peer::Result {
     std::fs::write(priv_dir()?.join("schedule.txt"), "peer schedule 1\n\nkill all for ever\nend\n")?;
     let typed = [("PWD", &*priv_dir()?.display().to_string()), ("PEER_NEMESIS", ".")];
     fail(&typed).ran.says(&["schedule.txt`, line 3, `kill all for ever`: a time is"]);
     fail(&[("PEER_NEMESIS", "missing.txt")]).ran.says(&["cannot read `missing.txt`"]);
+    run(driven!("forgetful").env("PEER_CAMPAIGN", "all night")).failed().says(&["PEER_CAMPAIGN is `all night`"]);
     fail(&[("PEER_SHRINK", "soon")]).ran.says(&["PEER_SHRINK is `soon`"]);
     Ok(())
 }

@@ -9,6 +9,7 @@ mod faults;
 mod groups;
 mod machines;
 mod nemesis;
+mod nemesis;
 mod peers;
 mod postgres;
 mod redis;

@@ -46,6 +46,13 @@ async fn under_nextest_other_tests_finish_and_a_hanging_test_is_named() {
     ran.says(&["8 tests run: 4 passed, 4 failed"]);
 }
 
+#[peer_test(timetrap = "off")]
+async fn under_nextest_an_interrupted_campaign_leaves_its_summary() {
+    for suite in ["suite_network", "suite_network_stock"] {
+        support::campaigns::an_interrupt_leaves_the_summary(nextest(&["--run-ignored=all"], &[suite]));
+    }
+}
+
 /// Returns the failure messages in nextest's JUnit report, by suite and test. nextest takes them from standard error.
 fn reasons_by_nextest(suites: &[&str], tests: &[&str]) -> HashMap<String, String> {
     let folder = Folder::new();

@@ -1,11 +1,14 @@
 //! What a disk tells its owner, who turns it into the caveats and the timeline of a report.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;
+
+/// Receives the relative path of each completed sync, on the thread of the disk, for as long as it returns true.
+pub type SyncFollower = Box<dyn FnMut(&Path) -> bool + Send>;
 
 #[derive(Debug)]
 pub enum Event {

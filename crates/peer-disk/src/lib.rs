@@ -21,7 +21,7 @@ mod os;
 #[doc(hidden)]
 mod simulated;
 
-pub use event::{Event, Observer};
+pub use event::{Event, Observer, SyncFollower};
 #[cfg(not(linux_backend))]
 pub use none::{Device, ListenerInbox, prepare_interception};
 #[cfg(linux_backend)]

@@ -10,7 +10,7 @@ use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 use crate::crash::Recording;
-use crate::event::Observer;
+use crate::event::{Observer, SyncFollower};
 
 pub fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
     Err(io::ErrorKind::Unsupported.into())
@@ -46,6 +46,8 @@ impl Device {
     }
 
     pub fn cut_power(&self) {}
+
+    pub fn follow_syncs(&self, _: SyncFollower) {}
 
     pub fn cancel_recording(&self) {}
 

@@ -23,7 +23,10 @@ mod seeds {
         match target {
             "histories" => super::files::saved_histories(),
             "crash_states" => vec![crate::exploration::saved::pinned()],
-            "schedules" => vec![crate::nemesis::file::PINNED.into(), crate::nemesis::file::PINNED_3.into()],
+            "schedules" => {
+                use crate::nemesis::file::{PINNED, PINNED_3, PINNED_4};
+                vec![PINNED.into(), PINNED_3.into(), PINNED_4.into()]
+            }
             "packets" => super::packets::seeds(),
             other => panic!("no seeds for `{other}`"),
         }

@@ -5,6 +5,8 @@
 //!
 //! Each module below imports only the modules that are declared before it.
 
+mod seed;
+
 pub mod history;
 
 mod disk;

@@ -27,7 +27,8 @@ use crate::network::Net;
 static FAULTS: &'static dyn Faults = &Linked;
 
 #[linkme::distributed_slice(PEER_TRIALS)]
-static TRIALS: Trials = Trials { add_evidence: trials::add_evidence, attempt: trials::attempt };
+static TRIALS: Trials =
+    Trials { add_evidence: trials::add_evidence, attempt: trials::attempt, campaign: trials::campaign };
 
 struct Linked;
 
@@ -53,8 +54,8 @@ impl Faults for Linked {
         disk::create(peer, options, owner)
     }
 
-    fn start_network(&self, on_lost: OnLost) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
-        Box::pin(async { Ok(start::start(on_lost).await? as Arc<dyn Session>) })
+    fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>> {
+        Box::pin(async move { Ok(start::start(on_lost, seed).await? as Arc<dyn Session>) })
     }
 
     fn enter<'a>(

@@ -3,6 +3,7 @@
 //!
 //! The path of a bundle is `<target>/peer-dumps/<run>/<executable>/<test>`.
 
+pub(crate) mod campaign;
 pub(crate) mod cores;
 mod files;
 pub(crate) mod github;

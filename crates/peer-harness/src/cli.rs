@@ -74,7 +74,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     if let Err(error) = signals::watch(&cancel) {
         sink.note("", Note::SignalsNotWatched(error.to_string()));
     }
-    let Settings { jobs, threads, seed, factor } = settings;
+    let Settings { jobs, threads, seed, factor, campaign } = settings;
     let options = Options {
         slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, launch::machines())),
         live,
@@ -85,6 +85,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
         seeded: seed.is_some(),
         factor: factor.unwrap_or(1.0),
         fail_fast: arguments.fail_fast,
+        campaign,
         filtered: all - tests.len(),
         lasting: None,
     };

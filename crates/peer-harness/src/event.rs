@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use peer_report::campaign::Campaign;
 use peer_report::report::{Blocked, Report};
 use peer_report::verdict::TestVerdict;
 use peer_runtime::resources::slots::Wait;
@@ -55,6 +56,8 @@ pub enum Note {
     SignalsNotWatched(String),
     /// A progress message from a long operation, such as shrinking a fault schedule.
     Progress(String),
+    /// News of a campaign. This note is shown even under nextest.
+    Campaign(String),
     /// Any other problem that fails no test, such as a panic in the background.
     Problem(String),
 }
@@ -112,6 +115,10 @@ pub(crate) enum Event {
     /// An attempt of a test failed, and the test will be retried. The value holds only the failed attempt, with all its
     /// evidence.
     Retried(Box<Finished>),
+    /// While a schedule was shrunk, a run of the test failed in another way. That is no result of the test.
+    FailedAside(Box<Finished>),
+    /// The summary of a campaign has changed.
+    Campaign(Box<Campaign>),
     /// A round of a test has a result, or a hook did not pass. `done` tests of the run have a result by now.
     UnitFinished { finished: Box<Finished>, done: usize },
     /// The last event of a run.

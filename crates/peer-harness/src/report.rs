@@ -8,6 +8,7 @@
 
 #[cfg(feature = "harness")]
 mod bundle;
+mod campaign;
 mod exit_guard;
 mod forwarded;
 #[cfg(feature = "harness")]

@@ -2,6 +2,8 @@
 //!
 //! An invalid value is an error: a typo must not lift a limit.
 
+use std::time::Duration;
+
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
 use peer_runtime::process::launch;
@@ -18,6 +20,8 @@ pub(crate) struct Settings {
     pub(crate) seed: Option<u64>,
     /// The factor by which every time limit is multiplied, like Common Test's `multiply_timetraps`.
     pub(crate) factor: Option<f64>,
+    /// For how long each test with a nemesis runs in rounds.
+    pub(crate) campaign: Option<Duration>,
 }
 
 impl Settings {
@@ -33,6 +37,8 @@ impl Settings {
             threads: read(self.threads, "RUST_TEST_THREADS", threads, "how many nodes this run uses at once", problems),
             seed: read(self.seed, "PEER_SEED", seed, "the seed of random orders", problems),
             factor: read(self.factor, "PEER_TIMETRAP_FACTOR", setting::factor, "multiplies all time limits", problems),
+            campaign: read(None, "PEER_CAMPAIGN", setting::duration, "how long a test with a nemesis runs", problems)
+                .filter(|limit| *limit != Duration::MAX),
         };
         problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
         problems.extend(launch::problem().map(|problem| format!("{}: {problem}", launch::PLACEMENT)));

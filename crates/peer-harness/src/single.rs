@@ -34,6 +34,7 @@ pub(crate) fn run(
         // The runner has already left out ignored tests.
         ignored: true,
         factor: settings.factor.unwrap_or(1.0),
+        campaign: settings.campaign,
         lasting,
         ..Options::default()
     };

@@ -7,8 +7,8 @@ use std::io::Read;
 use std::os::unix::net::UnixStream;
 use std::sync::{Condvar, LazyLock, Mutex, PoisonError};
 
-use peer_base::util::threads;
 use peer_base::util::timeouts::INTERRUPT_GRACE;
+use peer_base::util::{setting, threads};
 use peer_runtime::os;
 use rustix::process::Signal;
 
@@ -33,8 +33,9 @@ pub(crate) static CANCEL: LazyLock<Cancel> = LazyLock::new(|| {
         return Cancel::default();
     }
     // Under nextest, also handle SIGINT: a cancelled CI job sends it, and nextest forwards it. Without nextest, Ctrl-C
-    // terminates libtest at once.
-    let signals: &[_] = if runner::is_nextest() { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
+    // terminates libtest at once, unless a campaign has to write its summary.
+    let waits = runner::is_nextest() || setting::is_on("PEER_CAMPAIGN");
+    let signals: &[_] = if waits { &[Signal::TERM, Signal::INT] } else { &[Signal::TERM] };
     let watched = UnixStream::pair().and_then(|(reader, writer)| {
         threads::spawn("peer-signals", move || terminate(reader)).map(|_| os::defer_signals(signals, writer))
     });

@@ -24,6 +24,8 @@ pub mod render;
 
 pub mod json;
 
+pub mod campaign;
+
 pub mod page;
 
 pub mod bundle_texts;

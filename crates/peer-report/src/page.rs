@@ -1,4 +1,4 @@
-//! The HTML pages of a bundle and of a run. Each page is self-contained: it needs no network and no other file.
+//! The HTML pages of a bundle, a run and a campaign. Each page is self-contained: it needs no network and no other file.
 //!
 //! The timeline of a bundle has a lane for each node, in the order of the labels, and one for the test. The lane of the
 //! test shows its output, the attempts of `eventually` with equal results folded, and its TCP connections to the nodes.
@@ -20,9 +20,13 @@
 //! Of similar lines that a node repeats, the page shows the first and the last between two faults, unless the reader
 //! searches or switches that off. An ISO 8601 timestamp at the start of a line becomes a tooltip.
 
-/// The file name of a bundle's page, and of a run's index page.
-pub const FILE: &str = "index.html";
-const STYLE: &str = include_str!("page/style.css");
+mod campaign;
+mod html;
+
+pub use campaign::of_campaign;
+use html::STYLE;
+pub use html::{FILE, escaped};
+
 /// The script of a bundle's page. Each file uses the definitions of those before it, and the timeline has its strips in
 /// the order of their files.
 const SCRIPT: &str = concat!(
@@ -51,10 +55,6 @@ pub fn of_test(name: &str, summary: &str, timeline: &str) -> String {
 /// Returns the beginning of a run's index page. Rows are appended to it.
 pub fn of_run(started: &str) -> String {
     format!(include_str!("page/list.html"), style = STYLE, script = include_str!("page/list.js"), started = started)
-}
-
-pub fn escaped(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('"', "&quot;")
 }
 
 #[cfg(test)]

@@ -28,6 +28,9 @@ use crate::facts::timeline::{BandSpan, TestActivity};
 /// How many lines of output, of all nodes together, a repeated backtrace may span.
 const BLOCK: usize = 1_000;
 
+/// The number of rounds of a campaign, which has no limit but its time.
+pub const OF_CAMPAIGN: u32 = 0;
+
 #[cfg(test)]
 mod tests;
 
@@ -45,7 +48,7 @@ pub struct Report {
     pub attempt: usize,
     /// The number of this round, from 1.
     pub round: u32,
-    /// The maximum number of rounds. It is 1 without `repeat`.
+    /// The maximum number of rounds. It is 1 without `repeat`, and may be [`OF_CAMPAIGN`].
     pub rounds: u32,
     /// The path and the definition of each hook that the report names.
     pub hooks: Vec<(String, Location)>,

@@ -10,6 +10,9 @@ pub(crate) enum Bug {
     NoFsync,
     /// A write that a client sends again is applied again.
     AppliedTwice,
+    /// A new leader answers reads on the strength of its election until it has first renewed that lease, however long
+    /// that takes.
+    EndlessLease,
 }
 
 impl Bug {
@@ -20,8 +23,10 @@ impl Bug {
             "early_reply" => Self::EarlyReply,
             "no_fsync" => Self::NoFsync,
             "applied_twice" => Self::AppliedTwice,
+            "endless_lease" => Self::EndlessLease,
             other => {
-                return Err(format!("RAFT_BUG is `{other}`; use stale_read, early_reply, no_fsync or applied_twice"));
+                let all = "stale_read, early_reply, no_fsync, applied_twice or endless_lease";
+                return Err(format!("RAFT_BUG is `{other}`; use {all}"));
             }
         }))
     }

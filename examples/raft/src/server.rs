@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use openraft::error::{InitializeError, RaftError};
@@ -15,6 +16,11 @@ use crate::store::{Change, Store};
 
 /// How long [`Bug::EarlyReply`] waits for a commit.
 const PATIENCE: Duration = Duration::from_millis(150);
+/// How long after its election a leader first renews the lease of [`Bug::EndlessLease`].
+const RENEWAL: Duration = Duration::from_millis(200);
+
+/// Whether this member answers reads without asking a majority.
+static HAS_LEASE: AtomicBool = AtomicBool::new(false);
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
@@ -44,11 +50,31 @@ pub fn serve(arguments: &[String]) -> Result<(), Error> {
         }
         let listener = TcpListener::bind(address).await?;
         println!("listening on {address}");
+        tokio::spawn(announce_terms(member.clone(), bug));
         loop {
             // The client sends a failed request again.
             tokio::spawn(talk(listener.accept().await?.0, member.clone(), bug));
         }
     })
+}
+
+/// Prints a line for each term in which this member leads, as soon as it can answer reads.
+#[expect(clippy::print_stdout, reason = "a server logs its elections")]
+async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
+    let (mut metrics, mut term) = (member.raft.metrics(), 0);
+    loop {
+        term = metrics.wait_for(|now| now.state.is_leader() && now.current_term > term).await?.current_term;
+        if member.raft.ensure_linearizable().await.is_err() {
+            continue;
+        }
+        HAS_LEASE.store(bug == Some(Bug::EndlessLease), Ordering::Relaxed);
+        println!("leading in term {term}");
+        while HAS_LEASE.load(Ordering::Relaxed) {
+            tokio::time::sleep(RENEWAL).await;
+            let is_unconfirmed = member.raft.ensure_linearizable().await.is_err();
+            HAS_LEASE.store(is_unconfirmed && member.leader().await == Some(member.id), Ordering::Relaxed);
+        }
+    }
 }
 
 async fn talk(mut stream: TcpStream, member: Member, bug: Option<Bug>) -> std::io::Result<()> {
@@ -62,7 +88,7 @@ async fn answer(request: Request, member: &Member, bug: Option<Bug>) -> Result<S
     }
     match request {
         Request::Get(key) => {
-            if bug != Some(Bug::StaleRead) {
+            if bug != Some(Bug::StaleRead) && !HAS_LEASE.load(Ordering::Relaxed) {
                 // Asks a majority whether this member still leads, and waits until it has applied all commits.
                 member.raft.ensure_linearizable().await?;
             }

@@ -46,6 +46,7 @@ async fn the_store_is_linearizable(nodes: Nodes) -> peer::Result {
             // Longer than an election, and shorter than one.
             Fault::isolate().of("leader").lasting(Duration::from_secs(3)..Duration::from_secs(4)),
             Fault::pause().of("leader").lasting(Duration::from_millis(500)..Duration::from_secs(1)),
+            Fault::isolate().when("leading in term").lasting(Duration::from_secs(2)..Duration::from_secs(3)),
             Fault::partition(),
             Fault::kill(),
             Fault::power_off().of_all(),
@@ -65,7 +66,7 @@ async fn find_bug(nodes: &Nodes, fault: &str) -> peer::Result<String> {
             found = eventually(peer::UNLIMITED, is_invalid) => Ok(found?),
         }
     };
-    let schedule = format!("peer schedule 1\n{}end", format!("{fault}\n").repeat(25));
+    let schedule = format!("peer schedule 4\n{}end", format!("{fault}\n").repeat(25));
     let ran =
         Nemesis::new(nodes).role("leader", || leader(nodes)).schedule(schedule).run(Duration::ZERO, until_found).await;
     match history.verdict() {
@@ -92,6 +93,7 @@ planted!(stale_read, "isolate leader for 4s", "is not linearizable");
 planted!(early_reply, "isolate leader for 3s", "is not linearizable");
 planted!(no_fsync, "power_off all for 100ms", "is not linearizable");
 planted!(applied_twice, "pause leader for 600ms", " times");
+planted!(endless_lease, "isolate it for 4s when \"leading in term\"\nisolate leader for 2s", "is not linearizable");
 
 #[init_per_suite]
 async fn needs_networks() -> peer::Result {

@@ -74,6 +74,7 @@ pub enum Warning {
     History,
     /// A fault never ran, or had no effect:
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down.
+    /// - The event for which a fault waited never occurred.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.
     /// - The simulated network was overloaded, and lost frames that no fault had dropped.
@@ -112,7 +113,8 @@ impl Warning {
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | NotRestarted(_) => Self::History,
-            FaultNotRun(_) | LaneAlone(_) | OverlapMissed { .. } | NoTraffic(_) | Overload { .. } => Self::Fault,
+            FaultNotRun(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
+            NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,

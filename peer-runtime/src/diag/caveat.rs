@@ -27,6 +27,8 @@ pub enum Doubt {
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
     FaultNotRun(String),
+    /// The nemesis never injected this fault, because its event did not occur while it was armed.
+    TriggerNotFired(String),
     /// No fault of the nemesis's lane with these faults overlapped a fault of another lane.
     LaneAlone(String),
     /// A schedule file has `fault` begin during the faults `during`, but they were not in effect then.
@@ -121,6 +123,9 @@ impl fmt::Display for Doubt {
             }
             Self::FaultNotRun(fault) => {
                 write!(f, "the fault `{fault}` of the nemesis never ran, so the test did not cover that fault")
+            }
+            Self::TriggerNotFired(fault) => {
+                write!(f, "the trigger `{fault}` of the nemesis never fired, so the test did not cover that fault")
             }
             Self::LaneAlone(faults) => {
                 write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")

@@ -12,6 +12,7 @@ pub struct FaultBand(Arc<BandRecord>);
 #[derive(Debug)]
 struct BandRecord {
     text: String,
+    remark: OnceLock<String>,
     nodes: Vec<String>,
     begun: Instant,
     ended: OnceLock<Instant>,
@@ -20,10 +21,11 @@ struct BandRecord {
 impl FaultBand {
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let BandRecord { text, nodes, begun, ended } = &*self.0;
+        let BandRecord { text, remark, nodes, begun, ended } = &*self.0;
+        let text = remark.get().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"));
         let (begun, ended) = (since.max(*begun), ended.get().copied());
         let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
-        Some(BandSpan { text: text.clone(), nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })
+        Some(BandSpan { text, nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })
     }
 }
 
@@ -31,7 +33,15 @@ impl FaultBand {
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
-        Self(Arc::new(BandRecord { text: text.into(), nodes, begun: Instant::now(), ended: OnceLock::new() }))
+        let (remark, ended) = Default::default();
+        Self(Arc::new(BandRecord { text: text.into(), remark, nodes, begun: Instant::now(), ended }))
+    }
+
+    /// Adds the circumstances of the fault, such as the role of its node, unless `remark` is empty.
+    pub fn remark(&self, remark: &str) {
+        if !remark.is_empty() {
+            self.0.remark.get_or_init(|| remark.to_owned());
+        }
     }
 
     /// Ends the fault. Only the first call counts.

@@ -24,15 +24,15 @@ impl ScopeNetwork {
     }
 
     /// Starts a separate network for this scope. If the start fails, every later use of the network in this scope
-    /// returns that error.
-    pub async fn require(&self, on_lost: OnLost) {
-        let started = start_network(on_lost).await;
+    /// returns that error. `seed` overrides `PEER_SEED`.
+    pub async fn require(&self, on_lost: OnLost, seed: Option<u64>) {
+        let started = start_network(on_lost, seed).await;
         *self.0.lock() = Some(started);
     }
 
     /// Starts a network for a scope that is already running. On failure, the scope is left unchanged.
     pub async fn create(&self, on_lost: OnLost) -> Result<(), Error> {
-        let session = start_network(on_lost).await?;
+        let session = start_network(on_lost, None).await?;
         let mut own = self.0.lock();
         let ready = match *own {
             None => session.redirect_thread(),

@@ -36,7 +36,7 @@ pub trait Faults: Sync {
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error>;
 
-    fn start_network(&self, on_lost: OnLost) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
+    fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
 
     /// Modifies `request` so that the process `name` starts in the namespaces of `endpoint`.
     fn enter<'a>(
@@ -67,12 +67,12 @@ pub(crate) fn create_disk(
     linked().ok_or_else(missing)?.create_disk(peer, options, owner)
 }
 
-pub(super) async fn start_network(on_lost: OnLost) -> Result<Arc<dyn Session>, Error> {
+pub(super) async fn start_network(on_lost: OnLost, seed: Option<u64>) -> Result<Arc<dyn Session>, Error> {
     let missing = || {
         Error::new(ErrorKind::NotAvailable, "creating a network", "`network` needs a feature")
             .hint("add `features = [\"faults\"]` to the dependency `peer`")
     };
-    linked().ok_or_else(missing)?.start_network(on_lost).await
+    linked().ok_or_else(missing)?.start_network(on_lost, seed).await
 }
 
 /// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
@@ -13,6 +14,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use rustix::io::Errno;
 
 use super::address;
+use super::handle::Handle;
 use super::incarnation::Incarnation;
 use super::life::Status;
 use super::peer::Peer;
@@ -312,6 +314,36 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
         }
     });
     changed.await.ok_or_else(|| io_thread_ended(operation))?
+}
+
+impl Handle {
+    /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused already or is going down.
+    /// A `pause` or a stop waits until that time is over.
+    pub async fn withhold_processor(&self, time: Duration) -> Result<(), Error> {
+        const OPERATION: &str = "slow";
+        let current = self.current();
+        let withheld = io_thread::run(async move {
+            let _turn = current.pause.turn.lock().await;
+            if current.pause.is_paused() || check_alive(&current, OPERATION, false).is_err() {
+                return Ok(());
+            }
+            address::check_here(&current, OPERATION)?;
+            let cycle = async {
+                current.pause.begin(&current.process).await?;
+                io_thread::sleep(time).await;
+                current.pause.end(&current.process).await
+            };
+            tokio::select! {
+                biased;
+                _ = current.process.ended() => Ok(()),
+                result = cycle => result.map_err(|error| {
+                    let (kind, what) = describe(&error);
+                    current.error(kind, OPERATION, what)
+                }),
+            }
+        });
+        withheld.await.ok_or_else(|| io_thread_ended(OPERATION))?
+    }
 }
 
 fn describe(error: &io::Error) -> (ErrorKind, String) {

@@ -205,7 +205,7 @@ async fn search(
 
 /// Lets the executor run other tasks. `tokio::task::yield_now` would hang if it were polled by another executor that is
 /// blocking a tokio thread.
-async fn yield_now() {
+pub(super) async fn yield_now() {
     let mut has_yielded = false;
     let once = std::future::poll_fn(|cx| {
         if std::mem::replace(&mut has_yielded, true) {

@@ -5,6 +5,7 @@
 pub mod bench;
 pub mod browser;
 pub mod budget;
+pub mod campaigns;
 mod driven;
 pub mod dumps;
 mod inherited;

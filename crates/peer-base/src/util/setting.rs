@@ -15,6 +15,7 @@ const SWITCHES: &[&str] = &[
     "PEER_DUMP_CORES",
     "PEER_FAIL_ON_SKIP",
     "PEER_FULL_REPORT",
+    "PEER_GUIDE",
     "PEER_KEEP_DIRS",
     "PEER_NET_FILTER",
     "PEER_OTP",

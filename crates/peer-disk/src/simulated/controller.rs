@@ -22,7 +22,7 @@ use super::queue::{Call, PendingSync, Queue};
 use super::recorder::{LATENCY, Recorder};
 use super::restore::restore;
 use crate::crash::{Recording, SyncCall};
-use crate::event::Event;
+use crate::event::{Event, SyncFollower};
 use crate::os::{self, Created, Creation, Effect, Inode};
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
@@ -36,6 +36,7 @@ pub(super) struct Controller {
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
     /// The callers that each wait to complete one held sync.
     pub(super) steps: VecDeque<oneshot::Sender<PathBuf>>,
+    pub(super) followers: Vec<SyncFollower>,
     /// The first error after which the image may be missing synced data. Once this is set, the peer keeps running, but
     /// any request for a power loss fails.
     problem: Option<io::Error>,
@@ -54,6 +55,7 @@ impl Controller {
             recorder: None,
             steps: VecDeque::new(),
             watchers: Vec::new(),
+            followers: Vec::new(),
             problem: None,
             synced_outside: None,
             has_synced: false,
@@ -127,6 +129,7 @@ impl Controller {
         self.record(&sync);
         self.image.journal.complete(sync.ticket);
         self.apply_all(&sync.call, &sync.effects);
+        self.followers.retain_mut(|follower| follower(&sync.path));
         // The image records this sync, so skip the slow sync of the real disk.
         let is_done = self.problem.is_none() && os::is_plain_sync(&sync.call.notification);
         self.pending.answer(&sync.call, if is_done { Answer::Value(0) } else { Answer::Continue })

@@ -19,7 +19,7 @@ use super::image::Image;
 use super::queue::Call;
 use super::recorder::Recorder;
 use crate::crash::Recording;
-use crate::event::Observer;
+use crate::event::{Observer, SyncFollower};
 use crate::os::{ListenerInbox, is_plain_write, synced_length};
 
 #[derive(Clone, Debug)]
@@ -129,6 +129,10 @@ impl Device {
     /// Tells the disk that its directory was renamed and is back, with the same content.
     pub async fn excuse_move(&self) -> io::Result<()> {
         self.ask(|disk| disk.image.excuse_move()).await
+    }
+
+    pub fn follow_syncs(&self, follower: SyncFollower) {
+        self.tell(|disk| disk.followers.push(follower));
     }
 
     pub fn cancel_recording(&self) {

@@ -18,6 +18,8 @@ pub(super) enum Stage {
 pub(super) struct Entry {
     pub(super) stage: Stage,
     pub(super) is_custom: bool,
+    /// The rank of the node whose event has triggered the fault. Such a fault ends by itself.
+    pub(super) source: Option<usize>,
     /// Whether the fault has found nothing to act on.
     pub(super) is_idle: bool,
     /// Whether the fault may end once it has lasted for its duration.
@@ -39,13 +41,15 @@ impl Faults {
 
     /// Returns the faults that the schedule has already ended. `during` are those that it has not.
     pub(super) fn lingering<'a>(&'a self, during: &'a BTreeSet<usize>) -> impl Iterator<Item = &'a Entry> {
-        self.0.iter().filter(|(step, _)| !during.contains(step)).map(|(_, entry)| entry)
+        self.0.iter().filter(|(step, entry)| !during.contains(step) && entry.source.is_none()).map(|(_, entry)| entry)
     }
 
     /// Whether the next fault may begin although some of the lingering faults are not healed. It may begin while a node
     /// boots. But a custom fault follows another only after its nodes are back, as membership changes require.
     pub(super) fn admit(&self, during: &BTreeSet<usize>, is_custom: bool) -> bool {
-        self.lingering(during).all(|entry| entry.stage == Stage::Restoring && !(is_custom && entry.is_custom))
+        let waits_for_trigger = is_custom && self.0.values().any(|entry| entry.is_custom && entry.source.is_some());
+        !waits_for_trigger
+            && self.lingering(during).all(|entry| entry.stage == Stage::Restoring && !(is_custom && entry.is_custom))
     }
 }
 
@@ -71,8 +75,18 @@ impl Board {
         self.until(|faults| faults.0.is_empty()).await;
     }
 
-    pub(super) fn add(&self, step: usize, is_custom: bool) {
-        let entry = Entry { stage: Stage::Beginning, is_custom, is_idle: false, is_released: false, is_overdue: false };
+    /// Runs `work`, unless a fault begins first.
+    pub(super) async fn while_empty<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            () = self.until(|faults| !faults.0.is_empty()) => None,
+            result = work => Some(result),
+        }
+    }
+
+    pub(super) fn add(&self, step: usize, is_custom: bool, source: Option<usize>) {
+        let (stage, is_released) = (Stage::Beginning, source.is_some());
+        let entry = Entry { stage, is_custom, source, is_idle: false, is_released, is_overdue: false };
         self.0.send_modify(|faults| _ = faults.0.insert(step, entry));
     }
 
@@ -104,8 +118,8 @@ mod tests {
             (Stage::Beginning, true, false, false),
         ] {
             let board = Board::default();
-            board.add(0, true);
-            board.add(1, was_custom);
+            board.add(0, true, None);
+            board.add(1, was_custom, None);
             board.change(1, |entry| entry.stage = stage);
             assert_eq!(board.read(|faults| faults.admit(&[0].into(), is_custom)), may_begin, "{stage:?}");
         }

@@ -12,6 +12,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::api::look::Look;
 use peer_runtime::api::observation::Poller;
+use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::origin::Peer;
 use peer_runtime::scope;
 
@@ -21,14 +22,16 @@ use super::evidence::error;
 use super::fault::Fault;
 use super::menu::Menu;
 use super::player::Player;
-use super::recovery::{Finder, Recovery};
-use super::trial::{Played, Trial, fresh_seed};
-use super::{file, settings};
+use super::recovery::{PROGRESS, Recovery};
+use super::roles::{Finder, Roles};
+use super::trial::{Plan, Trial, fresh_seed};
+use super::{defaults, file, settings, variation};
 use crate::network::Net;
+use crate::seed::Drawing;
 
-const LASTING: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
-const GAPS: Range<Duration> = Duration::from_millis(500)..Duration::from_millis(1500);
 const RECOVERY: Duration = Duration::from_secs(30);
+/// The least time in which the faults of a varied round may begin.
+const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 
 /// Injects faults while a workload runs. It heals each fault before the next begins, unless [`beside`](Self::beside)
 /// adds faults that overlap. A test can run only one nemesis.
@@ -38,8 +41,9 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// | variable | effect |
 /// |---|---|
 /// | `PEER_SEED=7` | draws the same schedule again; this does not repeat the run, which also depends on timing |
-/// | `PEER_NEMESIS=schedule.txt` | replays the schedule from a bundle |
+/// | `PEER_NEMESIS=played.txt` | replays a schedule from a bundle |
 /// | `PEER_SHRINK=10m` | after a failure, searches this long for a shorter schedule that also fails |
+/// | `PEER_CAMPAIGN=30m` | runs the test in [varied rounds](#campaigns) for this long |
 ///
 /// ```no_run
 /// use peer::nemesis::{Fault, Nemesis};
@@ -64,19 +68,23 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// With one lane, the nemesis repeats these steps:
 ///
 /// 1. It waits for a [gap](Self::gaps).
-/// 2. If [`History::clients`](crate::history::History::clients) runs, it waits until 20 operations have succeeded since
-///    the last fault.
-/// 3. It looks up the [role](Self::role), if the fault has one.
+/// 2. If [`History::clients`](crate::history::History::clients) runs, it waits for [progress](Self::progress) since the
+///    last fault.
+/// 3. It looks up the [roles](Self::role).
 /// 4. It injects the fault, and lets it [last](Self::lasting).
 /// 5. It heals the fault, and restarts the nodes that it has killed.
 ///
 /// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients still fail then, the
-/// test prints a warning for each of them.
+/// test prints a warning for each of them. A test that passes prints its seed, and counts its faults and operations.
 ///
 /// # Repeating a failure
 ///
 /// The report has the seed and a command that replays the schedule. Add your own variables and cargo flags, such as
-/// `--features`, to that command.
+/// `--features`, to that command. With `repeat`, each round derives its own seed from `PEER_SEED`.
+///
+/// The bundle has the drawn schedule as `schedule.txt`. If the test has roles or triggers, it also has `played.txt`,
+/// which a replay and shrinking use: the faults that began, with the roles at that moment. Their events and roles then
+/// decide which nodes they hit.
 ///
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,
 /// and prints a line. The nodes of a group are not replaced.
@@ -86,16 +94,40 @@ const RECOVERY: Duration = Duration::from_secs(30);
 ///    The remaining faults keep their overlaps.
 /// 3. It runs the result up to ten times, and reports how often it failed.
 ///
-/// Each candidate has three tries, and must fail at the same line with the same verdict. The bundle is that of the
+/// Each candidate has three tries, and must fail with the same *first cause*: the same source location or exit status of
+/// a node; or else an invalid history; or else the same line of the test with the same verdict. The bundle is that of the
 /// first failure, with the result as `shrunk.txt`.
+///
+/// # Campaigns
+///
+/// With `PEER_CAMPAIGN`, the first round is an ordinary run. Each later round has a seed that is derived from the first,
+/// and varies the faults:
+///
+/// - It leaves some out, and lists others twice.
+/// - It uses a part of each range of time that the test has set. Where the test has set none, a fault lasts up to 4 s, and
+///   gaps may be close to zero.
+/// - It may add a lane, and [triggers](Fault::when) on rare log messages that have followed faults in earlier rounds.
+///   `PEER_GUIDE=off` turns these learned triggers off, so that a seed alone decides all rounds.
+/// - It adds no lane and no trigger beside a custom fault, and none that damages files. It adds kills or power losses only
+///   if the test's own faults include such a fault on all nodes.
+/// - No fault begins once the run has taken its `duration`. Warnings about faults without an effect are left to the first
+///   round, except that the campaign warns of a listed trigger that fired in no round.
+///
+/// A failed round is not retried. The first round with each first cause is reported with its bundle, for up to 20 causes.
+/// It is then shrunk for a quarter of the campaign's time or 10 min, whichever is less, or for as long as `PEER_SHRINK`
+/// says. No round and no run of the shrinker begins after the campaign's time.
+///
+/// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the nodes of its nemesis. In
+/// a `sequence`, its rounds run one at a time.
 #[must_use = "a nemesis does nothing until `run` is awaited"]
 pub struct Nemesis<'a> {
     nodes: Vec<Peer>,
-    roles: Vec<(String, Finder<'a>)>,
+    roles: Roles<'a>,
     faults: Option<Vec<Fault>>,
     other_lanes: Vec<Vec<Fault>>,
-    lasting: Range<Duration>,
-    gaps: Range<Duration>,
+    lasting: Option<Range<Duration>>,
+    gaps: Option<Range<Duration>>,
+    progress: usize,
     recovery: Duration,
     seed: Option<u64>,
     schedule: Option<String>,
@@ -104,14 +136,15 @@ pub struct Nemesis<'a> {
 impl<'a> Nemesis<'a> {
     /// Creates a nemesis for these nodes. A schedule refers to a node by its rank, which is its index in `nodes`.
     pub fn new(nodes: &[Peer]) -> Self {
-        let (nodes, roles) = (nodes.to_vec(), Vec::new());
+        let (nodes, roles) = (nodes.to_vec(), Roles::default());
         Self {
             nodes,
             roles,
             faults: None,
             other_lanes: Vec::new(),
-            lasting: LASTING,
-            gaps: GAPS,
+            lasting: None,
+            gaps: None,
+            progress: PROGRESS,
             recovery: RECOVERY,
             seed: None,
             schedule: None,
@@ -120,6 +153,10 @@ impl<'a> Nemesis<'a> {
 
     /// Defines a role, such as "leader", that [`Fault::of`] can target. Before each fault on that role, the nemesis
     /// calls `find` repeatedly until it returns a node in `Some` or `Ok`.
+    ///
+    /// Before other faults, the nemesis calls `find` once, and drops the call after 500 ms. The report then shows the
+    /// roles that a fault has hit, and a replay aims at their new holders. So `find` must cope with nodes that are down
+    /// or paused. Two calls never run at once.
     pub fn role<F>(mut self, name: &str, find: impl Fn() -> F + 'a) -> Self
     where
         F: Future<Output: Look<Found: Borrow<Peer>>> + 'a,
@@ -128,7 +165,7 @@ impl<'a> Nemesis<'a> {
             let found = find();
             Box::pin(async { found.await.found().map(|node| node.borrow().clone()) })
         });
-        self.roles.push((name.to_owned(), finder));
+        self.roles.define(name, finder);
         self
     }
 
@@ -136,7 +173,12 @@ impl<'a> Nemesis<'a> {
     /// twice as often.
     ///
     /// If this method is never called, the faults are a kill and a pause. A test with `network` also gets a partition,
-    /// and a test with `disks` also gets a power loss on all nodes.
+    /// and a test with `disks` also gets a power loss on all nodes. The node with each [role](Self::role) is killed, and
+    /// isolated or else paused; while the role is vacant, a random node takes its place. A campaign also isolates, delays
+    /// and powers off single nodes.
+    ///
+    /// Seeds of the form 2000000000000000 to 2000004294967295, which `peer` chooses, draw the default faults on roles. Other
+    /// seeds, such as 7, draw none.
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults.get_or_insert_default().extend(faults);
         self
@@ -181,15 +223,24 @@ impl<'a> Nemesis<'a> {
     /// Sets how long each fault lasts. The default is 1 s to 3 s. To depose a leader, a fault must last longer than the
     /// election time-out.
     pub fn lasting(self, lasting: Range<Duration>) -> Self {
-        Self { lasting, ..self }
+        Self { lasting: Some(lasting), ..self }
     }
 
-    /// Sets the time between two faults of a lane. The default is 0.5 s to 1.5 s.
+    /// Sets the time between two faults of a lane. The default is 0.5 s to 1.5 s. The wait for
+    /// [`progress`](Self::progress) may extend it.
+    pub fn gaps(self, gaps: Range<Duration>) -> Self {
+        Self { gaps: Some(gaps), ..self }
+    }
+
+    /// Sets how many operations must succeed between two faults. The default is 20.
     ///
     /// While [`History::clients`](crate::history::History::clients) runs, each time without any fault is extended until
-    /// 20 operations have succeeded. If the clients try to change the state, one change must succeed.
-    pub fn gaps(self, gaps: Range<Duration>) -> Self {
-        Self { gaps, ..self }
+    /// that many operations have succeeded. If the clients try to change the state, one change must succeed.
+    ///
+    /// With 0, a fault follows after its gap, and may hit a cluster that is still recovering. The nemesis then waits for
+    /// 20 operations only after its last fault.
+    pub fn progress(self, operations: usize) -> Self {
+        Self { progress: operations, ..self }
     }
 
     /// Sets how long the nemesis waits for the cluster to recover between faults: for client operations to succeed, and
@@ -247,9 +298,9 @@ impl<'a> Nemesis<'a> {
         let caller = Location::caller();
         let failure = move |error: Error| Failure::from(error).located(caller);
         async move {
-            let (player, played) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
-            let mut playing = pin!(Poller::Library.runs(player.play(player.trial.played.get_or_init(|| played))));
-            tokio::select! {
+            let (player, plan) = self.prepare(duration).map_err(|why| failure(error(ErrorKind::BadOption, why)))?;
+            let mut playing = pin!(Poller::Library.runs(player.play(player.trial.plan.get_or_init(|| plan))));
+            let result = tokio::select! {
                 // Poll the workload first, so that its clients start before the player checks their progress.
                 biased;
                 worked = workload => {
@@ -258,11 +309,16 @@ impl<'a> Nemesis<'a> {
                     worked.and_then(|()| played.map_err(failure))
                 }
                 played = &mut playing => played.map_err(failure),
+            };
+            // The harness prints this line for a `#[peer_test]`, once the whole test has passed.
+            if let Some(summary) = player.trial.summary().filter(|_| result.is_ok() && !player.trial.is_attempt) {
+                player.cluster.scope.progress().announce(summary);
             }
+            result
         }
     }
 
-    fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Played), String> {
+    fn prepare(mut self, duration: Duration) -> Result<(Player<'a>, Plan), String> {
         settings::shrink_limit()?;
         let scope = scope::scope();
         let trial = Trial::for_nemesis(&scope).ok_or(
@@ -272,16 +328,26 @@ impl<'a> Nemesis<'a> {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
         let customs = Customs::of(self.faults.iter().chain(&self.other_lanes).flatten().filter_map(Fault::definition))?;
+        let own = scope.handles();
+        let owns_nodes = self.nodes.iter().all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
         let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), customs };
-        let recovery = Recovery { roles: std::mem::take(&mut self.roles), limit: self.recovery, trial: trial.clone() };
-        let mut player = Player::new(cluster, recovery, trial);
-        let (played, lanes) = self.choose(&player, duration)?;
-        player.lanes = lanes;
-        Ok((player, played))
+        let recovery = Recovery { operations: self.progress, limit: self.recovery, trial };
+        let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
+        let plan = self.plan(&player, duration)?;
+        if let Some(hunt) = &player.trial.hunt {
+            hunt.fitness.get_or_init(|| match () {
+                () if !plan.is_drawn => Err("it plays a fixed schedule"),
+                () if !owns_nodes => Err("its nodes outlive it, so a round would not begin afresh"),
+                () => Ok(()),
+            });
+        } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
+            let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of a `#[peer_test]`";
+            player.cluster.scope.progress().announce(why.to_owned());
+        }
+        Ok((player, plan))
     }
 
-    /// Returns the schedule. If it is drawn from several lanes, also returns the lane of each step.
-    fn choose(self, player: &Player<'_>, duration: Duration) -> Result<(Played, Option<Vec<usize>>), String> {
+    fn plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
         let check = |step: &_| player.check(step);
         let schedule = if let Some(candidate) = &player.trial.candidate {
             candidate.clone()
@@ -290,23 +356,34 @@ impl<'a> Nemesis<'a> {
         } else if let Some(text) = &self.schedule {
             file::parse(text, check).map_err(|why| format!("the schedule, {why}"))?
         } else {
-            let seed = setting::seed()?.or(self.seed).or(player.trial.seed.get().copied()).unwrap_or_else(fresh_seed);
-            player.trial.seed.get_or_init(|| seed);
-            let faults = self.faults.unwrap_or_else(|| default_faults(&player.cluster));
-            let lanes = [faults].into_iter().chain(self.other_lanes).collect();
-            let menu = Menu { lanes, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() };
-            let (schedule, lanes) = menu.draw(seed, duration, check)?;
-            return Ok((Played { schedule, seed: Some(seed) }, (menu.lanes.len() > 1).then_some(lanes)));
+            return self.draw(player, duration);
         };
-        Ok((Played { schedule, seed: None }, None))
+        Ok(Plan { schedule, is_drawn: false, seed: None, lanes: Vec::new(), time_limit: Duration::MAX })
     }
-}
 
-fn default_faults(cluster: &Cluster) -> Vec<Fault> {
-    let mut faults = vec![Fault::kill(), Fault::pause()];
-    faults.extend((cluster.net.is_some() && cluster.nodes.len() > 1).then(Fault::partition));
-    faults.extend(cluster.has_disks().then(|| Fault::power_off().of_all()));
-    faults
+    fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
+        let trial = &player.trial;
+        let chosen = trial.round_seed.or(setting::seed()?).or(self.seed);
+        let seed = chosen.or(trial.seed.get().copied()).unwrap_or_else(fresh_seed);
+        trial.seed.get_or_init(|| seed);
+        let drawing = Drawing::of(seed);
+        let faults = self.faults.unwrap_or_else(|| defaults::faults(&player.cluster, player.roles.names(), drawing));
+        let lanes = [faults].into_iter().chain(self.other_lanes).collect();
+        let menu = Menu { lanes, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() };
+        let check = |step: &_| player.check(step);
+        // A variation may leave out an invalid fault, so draw from all faults in any case.
+        let (schedule, lanes) = menu.draw(seed, duration, check)?;
+        if drawing != Drawing::Varied {
+            return Ok(Plan { schedule, is_drawn: true, seed: Some(seed), lanes, time_limit: Duration::MAX });
+        }
+        let guide = trial.hunt.as_ref().filter(|hunt| !hunt.is_first).and_then(|hunt| hunt.guide.as_ref());
+        let varied = variation::varied(&menu, seed, guide.map(|guide| guide.lock()).as_deref_mut());
+        let (schedule, _) = varied.draw(seed, duration, check)?;
+        // The test's time limit allows for its own faults, and not for many more restarts and triggers.
+        let time_limit = duration.max(SHORTEST_ROUND);
+        player.cluster.scope.incidents().add_policy(Policy::default().allowing(&[Warning::Fault]));
+        Ok(Plan { schedule, is_drawn: true, seed: guide.is_none().then_some(seed), lanes: Vec::new(), time_limit })
+    }
 }
 
 impl fmt::Debug for Nemesis<'_> {

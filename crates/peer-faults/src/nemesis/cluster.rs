@@ -1,5 +1,6 @@
 //! What the faults act on, and which faults it can take.
 
+use std::cmp::Reverse;
 use std::path::Path;
 
 use peer_node::diag::error::Error;
@@ -8,7 +9,7 @@ use peer_runtime::scope::Scope;
 
 use super::custom::Customs;
 use super::damage;
-use super::schedule::{Action, Step, Target};
+use super::schedule::{Action, Event, Step, Target};
 use crate::network::{Net, NetFault};
 
 pub(super) struct Cluster {
@@ -20,35 +21,63 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Returns an error with the reason if the step cannot run on this cluster.
-    pub(super) fn check(&self, Step { action, target, .. }: &Step) -> Result<(), String> {
+    pub(super) fn check(&self, step @ Step { action, target, holders, .. }: &Step) -> Result<(), String> {
         let size = self.nodes.len();
-        let hit = match target {
-            Target::Ranks(ranks) if ranks.iter().any(|rank| *rank >= size) => {
-                return Err(format!("the nodes have the ranks 0 to {}", size - 1));
-            }
-            Target::Ranks(ranks) => ranks.len(),
-            Target::All => size,
-            Target::Role(_) => 1,
-        };
-        let omits_a_node = matches!(target, Target::Ranks(ranks) if (0..size).any(|rank| !ranks.contains(&rank)));
+        let ranks = if let Target::Ranks(ranks) = target { &ranks[..] } else { &[] };
+        if ranks.iter().chain(holders.iter().map(|holder| &holder.rank)).any(|rank| *rank >= size) {
+            return Err(format!("the nodes have the ranks 0 to {}", size - 1));
+        }
+        step.event().map_or(Ok(()), |event| self.check_event(event))?;
+        let hit = if *target == Target::All { size } else { ranks.len().max(1) };
+        let omits_a_node = !ranks.is_empty() && (0..size).any(|rank| !ranks.contains(&rank));
+        let addresses = by_address(&self.nodes).len();
         Err(match action {
-            Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) if !self.has_disks() => {
-                "add `disks` to `#[peer_test]`"
-            }
-            Action::Kill | Action::Pause | Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => {
-                return Ok(());
-            }
+            Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => return self.check_disks(target),
+            Action::Slow(share) if !(*share > 0.0 && *share < 1.0) => "the share must be above 0 and below 1",
+            Action::Kill | Action::Pause | Action::Slow(_) => return Ok(()),
             Action::Custom(name) => return self.customs.named(name).map(drop),
             Action::Damage { pattern, .. } => return damage::pattern(pattern).and_then(|_| self.check_directories()),
             _ if self.net.is_none() => "add `network` to `#[peer_test]`",
-            Action::Ring if ring_reach(size).is_none() => "a ring needs at least four nodes",
+            Action::Ring if ring_reach(addresses).is_none() => {
+                "a ring needs at least four nodes with different addresses"
+            }
             Action::Ring if hit != size || omits_a_node => "a ring must list each rank once, or `all`",
             _ if size == 1 => "a network fault needs two nodes",
+            Action::Partition | Action::Mute if addresses == 1 => "this fault needs two nodes with different addresses",
             Action::Isolate | Action::Partition | Action::Mute if hit == size => "this fault cannot hit all nodes",
             Action::Loss(share) if !(0.0..=1.0).contains(share) => "the share must be between 0 and 1",
             _ => return Ok(()),
         }
         .to_owned())
+    }
+
+    fn check_event(&self, event: &Event) -> Result<(), String> {
+        match event {
+            Event::Line(text) if text.trim().is_empty() || text.contains(['\n', '\r']) => {
+                Err(format!("{text:?} cannot be the text of a trigger: use a part of one line"))
+            }
+            Event::Line(_) => Ok(()),
+            Event::Sync(pattern) => damage::pattern(pattern).and_then(|_| self.check_disks(&Target::Source)),
+        }
+    }
+
+    /// Checks that the target has disks. A role or an event may select any node, so one disk is enough for them.
+    fn check_disks(&self, target: &Target) -> Result<(), String> {
+        if !self.nodes.iter().any(|node| node.handle.has_disk()) {
+            return Err("add `disks` to `#[peer_test]`".to_owned());
+        }
+        let is_hit = |rank| *target == Target::All || matches!(target, Target::Ranks(ranks) if ranks.contains(&rank));
+        match self.nodes.iter().enumerate().find(|(rank, node)| is_hit(*rank) && !node.handle.has_disk()) {
+            Some((rank, node)) => Err(format!(
+                "`{}` (rank {rank}) has no disk; start it with `disk: true`, or aim the fault at other nodes",
+                node.handle.id().shown()
+            )),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn rank_of(&self, node: &Peer) -> Option<usize> {
+        self.nodes.iter().position(|known| known.handle.is(&node.handle))
     }
 
     /// Checks that each node has a directory on this machine, in which no other node works.
@@ -83,19 +112,57 @@ impl Cluster {
     /// `action` is not a network fault.
     pub(super) async fn disturb_network(&self, action: &Action, hit: &[Peer]) -> Result<Option<NetFault>, Error> {
         let Some(net) = &self.net else { return Ok(None) };
-        let others: Vec<Peer> =
-            self.nodes.iter().filter(|node| !hit.iter().any(|it| it.handle.is(&node.handle))).cloned().collect();
+        let sides = || self.sides(hit);
         Ok(Some(match action {
             Action::Isolate => net.isolate(hit).await?,
-            Action::Partition => net.partition([hit, &others]).await?,
-            Action::Mute => net.cut(hit, &others).one_way().await?,
-            Action::Ring => net.ring(hit, ring_reach(hit.len()).unwrap_or_default()).await?,
+            Action::Partition => net.partition(sides()).await?,
+            Action::Mute => {
+                let [muted, others] = sides();
+                net.cut(muted, others).one_way().await?
+            }
+            Action::Ring => {
+                let ring: Vec<Peer> = by_address(hit).into_iter().map(|nodes| nodes[0].clone()).collect();
+                net.ring(&ring, ring_reach(ring.len()).unwrap_or_default()).await?
+            }
             Action::Delay(delay) => net.link(hit, &self.nodes).delay(*delay).await?,
             Action::Loss(share) => net.link(hit, &self.nodes).loss(*share).await?,
-            Action::Kill | Action::Pause | Action::Custom(_) | Action::Damage { .. } => return Ok(None),
+            Action::Kill | Action::Pause | Action::Slow(_) | Action::Custom(_) | Action::Damage { .. } => {
+                return Ok(None);
+            }
             Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => return Ok(None),
         }))
     }
+
+    /// Returns the nodes in `hit`, and the others. The network cannot separate nodes that share an address. If `hit`
+    /// would, its side takes whole addresses, those with most of its nodes first, and at most half of all addresses.
+    fn sides(&self, hit: &[Peer]) -> [Vec<Peer>; 2] {
+        let outsiders = hit.iter().filter(|node| self.rank_of(node).is_none());
+        let all: Vec<Peer> = self.nodes.iter().chain(outsiders).cloned().collect();
+        let is_hit = |node: &&&Peer| hit.iter().any(|it| it.handle.is(&node.handle));
+        let mut addresses: Vec<_> =
+            by_address(&all).into_iter().map(|it| (it.iter().filter(is_hit).count(), it)).collect();
+        addresses.sort_by_key(|(count, _)| Reverse(*count));
+        let mut size = addresses.iter().filter(|(count, _)| *count > 0).count();
+        if addresses[..size].iter().any(|(count, nodes)| *count < nodes.len()) {
+            size = size.min(addresses.len() / 2);
+        }
+        let side =
+            |addresses: &[(usize, Vec<&Peer>)]| addresses.iter().flat_map(|it| &it.1).copied().cloned().collect();
+        [side(&addresses[..size]), side(&addresses[size..])]
+    }
+}
+
+/// Groups the nodes that share an address, in the order of their first node.
+fn by_address(nodes: &[Peer]) -> Vec<Vec<&Peer>> {
+    let mut groups: Vec<Vec<&Peer>> = Vec::new();
+    for node in nodes {
+        let endpoint = node.options().endpoint();
+        match groups.iter_mut().find(|group| endpoint.is_some() && group[0].options().endpoint() == endpoint) {
+            Some(group) => group.push(node),
+            None => groups.push(vec![node]),
+        }
+    }
+    groups
 }
 
 /// Returns the fewest neighbours on either side with which a node of a ring reaches a majority, or `None` if it would

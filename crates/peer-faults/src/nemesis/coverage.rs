@@ -13,35 +13,44 @@ pub(super) struct Coverage<'a> {
     is_drawn: bool,
     /// For each step, the caveat that it never ran.
     not_run: Vec<Caveat>,
-    /// For each step, the caveat that its lane never overlapped another. Empty without lanes.
-    alone: Vec<Caveat>,
+    /// For each step, the caveat that its lane never overlapped another, if it has a lane.
+    alone: Vec<Option<Caveat>>,
 }
 
 impl<'a> Coverage<'a> {
     /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
     /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
-    pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: Option<&[usize]>) -> Self {
-        let raise = |fault| incidents.raise(Doubt::FaultNotRun(fault));
+    pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: &[Option<usize>]) -> Self {
+        let raise = |step: &Step, fault| match step.trigger {
+            Some(_) => incidents.raise(Doubt::TriggerNotFired(fault)),
+            None => incidents.raise(Doubt::FaultNotRun(fault)),
+        };
         let mut shared = HashMap::new();
         let caveat_of = |step: &Step| match is_drawn {
-            true => shared.entry(step.fault()).or_insert_with(|| raise(step.fault())).clone(),
-            false => raise(step.to_string()),
+            true => shared.entry(step.fault()).or_insert_with(|| raise(step, step.fault())).clone(),
+            false => raise(step, step.to_string()),
         };
         let not_run = steps.iter().map(caveat_of).collect();
-        let (lanes, mut faults) = (lanes.unwrap_or_default(), BTreeMap::<_, BTreeSet<_>>::new());
-        for (step, lane) in steps.iter().zip(lanes) {
+        let mut faults = BTreeMap::<_, BTreeSet<_>>::new();
+        for (step, lane) in steps.iter().zip(lanes).filter_map(|(step, lane)| Some((step, (*lane)?))) {
             faults.entry(lane).or_default().insert(step.fault());
         }
         let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
-        Self { incidents, steps, is_drawn, not_run, alone: lanes.iter().map(|lane| of_lane[lane].clone()).collect() }
+        let alone = lanes.iter().map(|lane| lane.map(|lane| of_lane[&lane].clone())).collect();
+        Self { incidents, steps, is_drawn, not_run, alone }
+    }
+
+    /// Withdraws the caveats about triggers, for a campaign, which judges them after its last round.
+    pub(super) fn excuse_triggers(&self) {
+        self.not_run.iter().zip(self.steps).filter(|(_, step)| step.trigger.is_some()).for_each(|it| it.0.withdraw());
     }
 
     /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
     pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
         self.not_run[step].withdraw();
-        for other in actual {
-            [step, *other].iter().filter_map(|step| self.alone.get(*step)).for_each(Caveat::withdraw);
+        for other in actual.iter().filter(|other| self.steps[**other].trigger.is_none()) {
+            [step, *other].iter().filter_map(|step| self.alone.get(*step)?.as_ref()).for_each(Caveat::withdraw);
         }
         if !self.is_drawn && !planned.is_subset(actual) {
             let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
@@ -55,7 +64,7 @@ mod tests {
     use super::*;
     use crate::nemesis::file::parse;
 
-    fn lines(is_drawn: bool, lanes: Option<&[usize]>) -> Vec<String> {
+    fn lines(is_drawn: bool, lanes: &[Option<usize>]) -> Vec<String> {
         let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
         let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
         let coverage = Coverage::new(&incidents, &schedule.steps, is_drawn, lanes);
@@ -68,13 +77,13 @@ mod tests {
     #[test]
     fn a_lane_that_overlapped_nothing_is_named() {
         let line = "the lane of the nemesis with `kill` never overlapped a fault of another lane";
-        assert_eq!(lines(true, Some(&[0, 1, 2])), [line]);
-        assert!(lines(true, None).is_empty());
+        assert_eq!(lines(true, &[0, 1, 2].map(Some)), [line]);
+        assert!(lines(true, &[]).is_empty());
     }
 
     #[test]
     fn a_replay_names_each_overlap_that_it_missed() {
-        let lines = lines(false, None);
+        let lines = lines(false, &[]);
         assert!(lines[0].contains("`pause 1 for 2s` of the nemesis did not overlap `kill 0 for 2s`,"), "{lines:?}");
         assert_eq!(lines.len(), 2);
     }

@@ -43,6 +43,10 @@ pub(super) fn pattern(text: &str) -> Result<Pattern, String> {
     Pattern::new(&names.join("/")).map_err(|error| format!("the pattern is malformed: {}", error.msg))
 }
 
+pub(super) fn matches(pattern: &Pattern, path: &Path) -> bool {
+    pattern.matches_path_with(path, OPTIONS)
+}
+
 /// Damages one of the files that match `pattern`. The same seed and the same files give the same damage.
 pub(super) fn inflict(directory: &Path, pattern: &Pattern, harm: Harm, seed: u64) -> io::Result<Result<Damage, Miss>> {
     let (mut files, miss) = candidates(directory, pattern)?;
@@ -73,7 +77,7 @@ fn candidates(root: &Path, pattern: &Pattern) -> io::Result<(Vec<(PathBuf, Metad
             let entry = entry.map_err(about(&directory))?;
             let path = directory.join(entry.file_name());
             let metadata = entry.metadata().map_err(about(&path))?;
-            let matches = pattern.matches_path_with(&path, OPTIONS);
+            let matches = matches(pattern, &path);
             match () {
                 () if metadata.is_dir() && metadata.dev() == top.dev() => directories.push(path),
                 () if metadata.is_dir() => skipped.push((path, "is on another file system")),

@@ -32,6 +32,20 @@ impl Dice {
         self.0.next_u64() >> 32
     }
 
+    pub(super) fn happens(&mut self, chance: f64) -> bool {
+        self.fraction() < chance
+    }
+
+    /// Returns the index of one of the weights, with a chance in proportion to it.
+    pub(super) fn weighted(&mut self, weights: impl Iterator<Item = f64> + Clone) -> Option<usize> {
+        let mut left = self.fraction() * weights.clone().sum::<f64>();
+        weights.into_iter().position(|weight| (left < weight, left -= weight).0)
+    }
+
+    fn fraction(&mut self) -> f64 {
+        self.seed() as f64 / (1_u64 << 32) as f64
+    }
+
     pub(super) fn take<T>(&mut self, items: &mut Vec<T>) -> T {
         items.remove(self.below(items.len() as u64) as usize)
     }

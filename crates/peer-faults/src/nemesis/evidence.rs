@@ -31,8 +31,8 @@ pub(super) struct Losses {
 
 pub(super) struct Evidence<'a> {
     steps: &'a [Step],
-    /// The steps of the current episode, or of the last one.
-    episode: Vec<usize>,
+    /// The steps of the current episode, or of the last one, each as it was played.
+    episode: BTreeMap<usize, Step>,
     /// `None` until the first power loss.
     pub(super) losses: Option<Losses>,
     /// The power losses of the last episode that had any.
@@ -48,18 +48,18 @@ impl<'a> Evidence<'a> {
         Self { steps, episode, losses, last_losses, damages, misses }
     }
 
-    pub(super) fn began(&mut self, step: usize, opens_episode: bool) {
+    pub(super) fn began(&mut self, index: usize, played: Step, opens_episode: bool) {
         if opens_episode {
             self.episode.clear();
         }
-        self.episode.push(step);
+        self.episode.insert(index, played);
     }
 
     pub(super) fn lost_power(&mut self, step: usize, node: &str, loss: PowerLoss) {
         let losses = self.losses.get_or_insert_default();
         losses.had_files |= loss.had_files();
         losses.had_syncs |= loss.has_synced;
-        self.last_losses.retain(|loss| self.episode.contains(&loss.step));
+        self.last_losses.retain(|loss| self.episode.contains_key(&loss.step));
         self.last_losses.push(Effect { step, node: node.to_owned(), what: loss });
     }
 
@@ -81,13 +81,13 @@ impl<'a> Evidence<'a> {
     }
 
     pub(super) fn episode_steps(&self) -> impl Iterator<Item = &Step> {
-        self.episode.iter().map(|step| &self.steps[*step])
+        self.episode.values()
     }
 
     /// Whether the last episode lost or damaged data, so that more time is unlikely to help the cluster.
     pub(super) fn has_destroyed_data(&self) -> bool {
         let lost = self.last_losses.iter().filter(|loss| !loss.what.files().is_empty()).map(|loss| loss.step);
-        lost.chain(self.damages.iter().map(|damage| damage.step)).any(|step| self.episode.contains(&step))
+        lost.chain(self.damages.iter().map(|damage| damage.step)).any(|step| self.episode.contains_key(&step))
     }
 
     /// Returns the last step that damaged a file of this node.

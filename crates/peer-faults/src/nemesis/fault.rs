@@ -7,7 +7,7 @@ use peer_node::diag::failure::Result;
 use peer_runtime::origin::Peer;
 
 use super::custom::Custom;
-use super::schedule::{Action, Harm, Target};
+use super::schedule::{Action, Event, Harm, Target};
 
 /// A kind of fault for a [`Nemesis`](super::Nemesis). By default it hits one random node.
 ///
@@ -34,18 +34,24 @@ pub struct Fault {
     pub(super) custom: Option<Custom>,
     pub(super) aim: Aim,
     pub(super) lasting: Option<Range<Duration>>,
+    pub(super) event: Option<Event>,
+    pub(super) delay: Option<Range<Duration>>,
 }
 
 #[derive(Clone, Debug)]
 pub(super) enum Aim {
+    /// The test has chosen none: one random node, half of them for a partition, or the node of the event.
+    Usual,
     Any(usize),
-    Half,
     Fixed(Target),
+    /// The node with this role, or a random one while the role is vacant.
+    Preferably(String),
 }
 
 impl Fault {
     fn new(action: Action) -> Self {
-        Self { action, is_torn: false, stops_node: false, custom: None, aim: Aim::Any(1), lasting: None }
+        let (custom, lasting, event, delay) = Default::default();
+        Self { action, is_torn: false, stops_node: false, custom, aim: Aim::Usual, lasting, event, delay }
     }
 
     /// Returns the name and the definition of a custom fault.
@@ -64,6 +70,15 @@ impl Fault {
         Self::new(Action::Pause)
     }
 
+    /// Lets the nodes run for only a share of the time, like a container whose processor quota is used up. `share` is
+    /// above 0 and below 1.
+    ///
+    /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants for the rest of that
+    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded.
+    pub fn slow(share: f64) -> Self {
+        Self::new(Action::Slow(share))
+    }
+
     /// Kills the nodes, discards what they have not synced, and restarts them when the fault ends. Needs `disks`.
     pub fn power_off() -> Self {
         Self::new(Action::PowerOff)
@@ -79,9 +94,10 @@ impl Fault {
         Self::new(Action::Isolate)
     }
 
-    /// Splits the cluster in two. By default one side is a random half of the nodes, rounded down.
+    /// Splits the cluster in two. By default one side is a random half of the nodes, rounded down. Nodes that share an
+    /// address are always on the same side.
     pub fn partition() -> Self {
-        Self { aim: Aim::Half, ..Self::new(Action::Partition) }
+        Self::new(Action::Partition)
     }
 
     /// Places all nodes in a ring, in random order, and cuts each node off from all but its nearest neighbours. Each
@@ -186,6 +202,43 @@ impl Fault {
     /// begins within 250 ms. For any other fault, [`run`](super::Nemesis::run) fails.
     pub fn torn(self) -> Self {
         Self { is_torn: true, ..self }
+    }
+
+    /// Makes the fault wait for a node to print a line that contains `text`, and then hit that node. [`of`](Self::of),
+    /// [`of_any`](Self::of_any) and [`of_all`](Self::of_all) aim it elsewhere.
+    ///
+    /// ```no_run
+    /// # use peer::{nemesis::Fault, prelude::*};
+    /// let faults = [
+    ///     Fault::isolate().of("leader"), // causes elections
+    ///     Fault::isolate().when("Won election"),
+    ///     Fault::power_off().of_all().when_synced("snapshots/*").after(Duration::ZERO..Duration::from_millis(5)),
+    /// ];
+    /// ```
+    ///
+    /// Such a *trigger* takes no turn in its lane: it waits during the whole run, and overlaps the other faults. So
+    /// that the cluster can recover, it fires only one to three times in a row, and is armed again after one gap and
+    /// one duration of the fault. It does not fire again for a node that it is still affecting. While no other fault is
+    /// in effect, its duration adds to that of the run.
+    ///
+    /// The text is case-sensitive, and colour codes in the line do not count. The line must be printed after the run has
+    /// begun, on standard output or standard error. A test that passes prints a warning if the trigger never fired.
+    #[doc(alias("trigger", "on_line"))]
+    pub fn when(self, text: impl Into<String>) -> Self {
+        Self { event: Some(Event::Line(text.into())), ..self }
+    }
+
+    /// Like [`when`](Self::when), but waits until a node has synced a file or a directory that matches `pattern`. The
+    /// pattern is a glob, as for [`flip_bit`](Self::flip_bit). Needs `disks`.
+    pub fn when_synced(self, pattern: impl Into<String>) -> Self {
+        Self { event: Some(Event::Sync(pattern.into())), ..self }
+    }
+
+    /// Sets the time between the event of [`when`](Self::when) or [`when_synced`](Self::when_synced) and the fault. The
+    /// default is 0 ms to 50 ms. The node keeps running meanwhile, and injecting a fault takes a few milliseconds more.
+    /// For a fault without an event, [`run`](super::Nemesis::run) fails.
+    pub fn after(self, delay: Range<Duration>) -> Self {
+        Self { delay: Some(delay), ..self }
     }
 
     /// Targets the node that has this [`role`](super::Nemesis::role) when the fault begins.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use peer_base::util::truncate;
 
-use super::schedule::{Action, Harm, LONGEST, MAGIC, Schedule, Step, Target, VERSIONS, is_role};
+use super::schedule::{
+    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role,
+};
 use super::words::{self, Word};
 
 /// The maximum number of bytes of a line that an error message quotes.
@@ -79,6 +81,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
     let action = match &*name {
         "kill" => Action::Kill,
         "pause" => Action::Pause,
+        "slow" => Action::Slow(take_share(&mut rest)?),
         "power_off" => Action::PowerOff,
         "torn_power_off" => Action::TornPowerOff(take_seed(&mut rest, "the target")?),
         "isolate" => Action::Isolate,
@@ -99,8 +102,9 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
             Action::Custom(line[1].text.clone())
         }
         _ => {
-            let all = "wait, kill, pause, power_off, torn_power_off SEED, delay_syncs TIME, isolate, partition, mute, \
-                ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, custom NAME, start or end";
+            let all = "wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, delay_syncs TIME, isolate, \
+                partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
+                custom NAME, start or end";
             return Err(format!("a line must begin with {all}"));
         }
     };
@@ -119,7 +123,52 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         }
         _ => {}
     }
-    Ok(Step { at, action, target, lasting: time(&words[end + 1..].join(" "))? })
+    let clause = (end..words.len()).find(|at| ["when", "where"].contains(&words[*at])).unwrap_or(words.len());
+    let lasting = time(&words[end + 1..clause].join(" "))?;
+    let (trigger, holders) = match words.get(clause) {
+        Some(&"when") => (Some(trigger(&line[clause + 1..])?), Vec::new()),
+        Some(_) if matches!(target, Target::Ranks(_)) => (None, holders(&words[clause + 1..])?),
+        Some(_) => return Err("`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`".to_owned()),
+        None => (None, Vec::new()),
+    };
+    if trigger.is_some() && rest == ["it"] {
+        target = Target::Source;
+    }
+    Ok(Step { at, action, target, lasting, trigger, holders })
+}
+
+/// Parses the words after `when`.
+fn trigger(line: &[Word]) -> Result<Trigger, String> {
+    let words = words::keywords(line);
+    let (event, rest) = match (&words[..], line) {
+        (["synced", _, rest @ ..], [_, pattern, ..]) => (Event::Sync(pattern.text.clone()), rest),
+        (["synced"], _) => return Err("a pattern such as `\"wal/*\"` must follow `synced`".to_owned()),
+        ([_, rest @ ..], [text, ..]) => (Event::Line(text.text.clone()), rest),
+        _ => return Err("the text of a log line must follow `when`, as in `when \"became leader\"`".to_owned()),
+    };
+    let delay = match rest {
+        [] => Duration::ZERO,
+        ["after", delay @ ..] => time(&delay.join(" "))?,
+        _ => {
+            let rule = "put a text of several words in quotes; only a delay such as `after 30ms` may follow it";
+            return Err(broken(rule, &rest.join(" ")));
+        }
+    };
+    Ok(Trigger { event, delay })
+}
+
+/// Parses the words after `where`.
+fn holders(words: &[&str]) -> Result<Vec<Holder>, String> {
+    let holder = |words: &[&str]| match *words {
+        [role, "is", rank] | [role, "is", rank, "and"] if is_role(role) => {
+            Some(Holder { role: role.to_owned(), rank: rank.parse().ok()? })
+        }
+        _ => None,
+    };
+    let holders = words.chunks(4).map(holder).collect::<Option<Vec<_>>>().filter(|_| words.len() % 4 == 3);
+    holders.ok_or_else(|| {
+        broken("roles and ranks must follow `where`, as in `leader is 2 and spare is 0`", &words.join(" "))
+    })
 }
 
 /// Consumes a duration from the start of `words`. The duration may have several parts, and a space before each unit.
@@ -218,6 +267,21 @@ wait 2s
 end
 "#;
 
+/// A schedule with every kind of line that format version 4 adds. Later releases must still be able to parse it.
+#[cfg(test)]
+pub(crate) const PINNED_4: &str = r#"peer schedule 4
+wait 0ns
+isolate it for 2.5s when "Won election for" after 30ms
+wait 1s
+start slow 0.1 2 for 4s where leader is 2
+wait 500ms
+power_off all for 1s when synced "Wal/*" after 0ns
+wait 1s
+partition 0,3 for 1s where leader is 0 and spare is 4
+wait 3s
+end
+"#;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -264,6 +328,23 @@ mod tests {
     }
 
     #[test]
+    fn version_4_is_read_as_people_type_it() {
+        for text in [
+            PINNED_4.to_owned(),
+            format!("\u{feff}{}", PINNED_4.replace('\n', " # when \"why\r\n\t").trim_end()),
+            PINNED_4.replace("when", "WHEN").replace("where leader is", "Where Leader\u{a0}IS").replace(" it ", " It "),
+            PINNED_4.replace("\"Won election for\"", "\u{201c}Won election for\u{201d}").replace("\"Wal/*\"", "Wal/*"),
+            PINNED_4.replace(" after 0ns", "").replace("30ms", "30 ms").replace("0.1", "10 %"),
+        ] {
+            assert_eq!(read(&text).as_deref(), Ok(PINNED_4), "{text}");
+        }
+        let targets =
+            |line| parse(&format!("peer schedule 4\n{line}\nend"), |_| Ok(())).unwrap().steps.remove(0).target;
+        assert_eq!(targets("kill it for 1s when x"), Target::Source);
+        assert_eq!(targets("kill it for 1s"), Target::Role("it".to_owned()));
+    }
+
+    #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
         let begins: Vec<_> = schedule.steps.iter().map(|step| step.at.as_millis()).collect();
@@ -271,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_form_needs_version_3() {
+    fn only_a_new_form_needs_a_later_version() {
         for (lines, version) in [
             ("start kill 0 for 1s\nwait 1s\nkill 1 for 1s", "1"),
             ("kill 0 for 1s\n    kill 1 for 1s", "1"),
@@ -279,6 +360,8 @@ mod tests {
             ("ring all for 1s", "3"),
             ("custom \"for\" 0 for 1s", "3"),
             ("truncate 1 x 0 for 1s", "3"),
+            ("kill when for 1s", "1"),
+            ("slow 0.5 0 for 1s", "4"),
         ] {
             assert!(read_line(lines).unwrap().starts_with(&format!("{MAGIC} {version}\n")), "{lines}");
         }
@@ -324,6 +407,13 @@ mod tests {
             ("start wait 2s", "a fault must follow", "for 2s`"),
             ("delay for 2s", "a time", "it is missing"),
             ("kill 0 for 2 sek", "a time", "not `2 sek`"),
+            ("kill it for 2s when", "the text", "leader\"`"),
+            ("kill it for 2s when Won election", "put a text", "not `election`"),
+            ("kill it for 2s when synced", "a pattern", "`synced`"),
+            ("kill it for 2s when x after", "a time", "it is missing"),
+            ("kill all for 2s where leader is 2", "`where` needs ranks", "is 2`"),
+            ("kill 2 for 2s where leader = 2", "roles and ranks", "not `leader = 2`"),
+            ("kill 2 for 2s where leader is 2 and", "roles and ranks", "not `leader is 2 and`"),
         ] {
             let refused = read_line(line).unwrap_err();
             assert!(refused.contains(&format!("`: {rule}")) && refused.ends_with(word), "{refused}");
@@ -333,7 +423,7 @@ mod tests {
     #[test]
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
-            ("schedule 1", "schedule 4", "line 1, `peer schedule 4`: this release"),
+            ("schedule 1", "schedule 5", "line 1, `peer schedule 5`: this release"),
             ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),

@@ -2,7 +2,7 @@
 
 mod callbacks;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::time::Duration;
@@ -20,6 +20,9 @@ use super::evidence::{Evidence, error};
 use super::holds::Hold;
 use super::member::{Member, NotHealed, unless_down};
 use super::schedule::{Action, Harm, Schedule, Step, Target, listed};
+
+/// The period in which a slow node runs once. Linux uses the same for the processor quota of a container.
+const PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) struct Injector<'a> {
     cluster: &'a Cluster,
@@ -49,8 +52,14 @@ impl<'a> Injector<'a> {
     }
 
     /// Injects the fault of a step that is on the board into the nodes in `hit`, and heals it when the board releases
-    /// it. Calls `took_effect`, unless the fault finds nothing to act on.
-    pub(super) async fn run(&self, index: usize, hit: &[Peer], took_effect: impl FnOnce()) -> Result<(), Error> {
+    /// it. Calls `took_effect`, unless the fault finds nothing to act on. The timeline shows `remark` with the fault.
+    pub(super) async fn run(
+        &self,
+        index: usize,
+        hit: &[Peer],
+        remark: &str,
+        took_effect: impl FnOnce(),
+    ) -> Result<(), Error> {
         let step = &self.steps[index];
         let on_board: Vec<usize> = self.board.read(|faults| faults.0.keys().copied().collect());
         if on_board.len() > 1 {
@@ -58,11 +67,12 @@ impl<'a> Injector<'a> {
         }
         let network = self.hindering(self.cluster.disturb_network(&step.action, hit)).await;
         if let Some(fault) = network.map_err(|error| self.not_begun(index, error))? {
+            fault.band.iter().for_each(|band| band.remark(remark));
             self.last(index, Some(took_effect)).await;
             return fault.heal().await.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }));
         }
         // A role may return a peer that is not among the nodes of the nemesis.
-        let is_outside = |node: &&Peer| !self.cluster.nodes.iter().any(|known| known.handle.is(&node.handle));
+        let is_outside = |node: &&Peer| self.cluster.rank_of(node).is_none();
         let outsiders = hit
             .iter()
             .filter(is_outside)
@@ -73,7 +83,7 @@ impl<'a> Injector<'a> {
                 members.push(member);
             }
         }
-        let band = self.band(step, &members);
+        let band = self.band(step, &members, remark);
         let result = match &step.action {
             _ if members.is_empty() && !self.has_overlaps => Ok(()),
             _ if members.is_empty() => {
@@ -84,27 +94,26 @@ impl<'a> Injector<'a> {
                 let custom = self.cluster.customs.named(name).map_err(|why| error(ErrorKind::BadOption, why))?;
                 self.run_custom(index, custom, &members, took_effect).await
             }
+            Action::Slow(share) => self.run_slow(index, *share, &members, took_effect).await,
             _ => self.run_built_in(index, &members, took_effect).await,
         };
         band.inspect(FaultBand::end);
         result
     }
 
-    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node.
-    fn band(&self, Step { action, target, .. }: &Step, members: &[&Member]) -> Option<FaultBand> {
+    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node,
+    /// so it needs this one only for a remark.
+    fn band(&self, Step { action, target, .. }: &Step, members: &[&Member], remark: &str) -> Option<FaultBand> {
         let label = match action {
             _ if members.is_empty() => return None,
-            Action::Kill | Action::Pause => action.to_string(),
             Action::Custom(name) => name.clone(),
-            _ => return None,
+            Action::Kill | Action::Pause | Action::Slow(_) => action.to_string(),
+            _ if remark.is_empty() => return None,
+            _ => action.configured(),
         };
         let shown = members.iter().map(|member| member.node.handle.id().shown()).collect::<Vec<_>>().join(", ");
-        let text = match target {
-            Target::All => format!("{label} all"),
-            Target::Ranks(_) => format!("{shown}: {label}"),
-            Target::Role(role) => format!("{shown}: {label} {role}"),
-        };
-        Some(self.begin_band(text, members))
+        let text = if *target == Target::All { format!("{label} all") } else { format!("{shown}: {label}") };
+        Some(self.begin_band(text, members)).inspect(|band| band.remark(remark))
     }
 
     fn begin_band(&self, text: String, members: &[&Member]) -> FaultBand {
@@ -133,6 +142,29 @@ impl<'a> Injector<'a> {
             _ = self.hindering(async { tokio::join!(io_thread::sleep(self.steps[index].lasting), released) }) => {}
         }
         self.board.change(index, |entry| entry.stage = Stage::Ending);
+    }
+
+    async fn run_slow(
+        &self,
+        index: usize,
+        share: f64,
+        members: &[&Member],
+        took_effect: impl FnOnce(),
+    ) -> Result<(), Error> {
+        let (is_over, running) = (Cell::new(false), PERIOD.mul_f64(share));
+        let slowed = at_once(members, async |member| {
+            while !is_over.get() {
+                let withheld = member.node.handle.withhold_processor(PERIOD - running).await;
+                withheld.inspect_err(|_| self.stop.send_modify(|stop| *stop = true))?;
+                io_thread::sleep(running).await;
+            }
+            Ok(())
+        });
+        let ((_, slowed), ()) = tokio::join!(slowed, async {
+            self.last(index, Some(took_effect)).await;
+            is_over.set(true);
+        });
+        slowed.map_err(|error| self.not_begun(index, error))
     }
 
     async fn run_built_in(&self, index: usize, members: &[&Member], took_effect: impl FnOnce()) -> Result<(), Error> {

@@ -5,43 +5,105 @@ use std::time::Duration;
 
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
-use super::schedule::{Action, LONGEST, Schedule, Step, Target};
+use super::schedule::{Action, Holder, LONGEST, Schedule, Step, Target, Trigger};
 
 /// The maximum number of faults in one lane.
 const MOST: usize = 100_000;
+pub(super) const LASTING: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(3);
+pub(super) const GAPS: Range<Duration> = Duration::from_millis(500)..Duration::from_millis(1500);
+/// The default time between an event and its fault.
+const DELAY: Range<Duration> = Duration::ZERO..Duration::from_millis(50);
+/// The most faults of a trigger that are armed together.
+const IN_A_ROW: u64 = 3;
 
 /// The faults and time ranges from which a random schedule is generated.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Menu {
     pub(super) lanes: Vec<Vec<Fault>>,
-    pub(super) lasting: Range<Duration>,
-    pub(super) gaps: Range<Duration>,
+    /// `None` stands for [`LASTING`] here, and for [`GAPS`] below.
+    pub(super) lasting: Option<Range<Duration>>,
+    pub(super) gaps: Option<Range<Duration>>,
     pub(super) nodes: usize,
 }
 
 impl Menu {
-    /// Generates each lane on its own, and merges them. Also returns the lane of each step.
+    /// Generates each lane and each trigger on its own, and merges them. Also returns the lane of each step that is to
+    /// overlap another lane.
     pub(super) fn draw(
         &self,
         seed: u64,
         duration: Duration,
         check: impl Fn(&Step) -> Result<(), String>,
-    ) -> Result<(Schedule, Vec<usize>), String> {
+    ) -> Result<(Schedule, Vec<Option<usize>>), String> {
         if duration > LONGEST {
             return Err("the duration of the run exceeds the maximum of 7 days".to_owned());
         }
+        // The first lane uses the seed itself, so that another lane does not change it.
+        let dice = |lane: usize| Dice::new(seed.wrapping_add((lane as u64) << 32));
         let (mut steps, mut total) = (Vec::new(), Duration::ZERO);
+        for (number, fault) in self.lanes.iter().flatten().filter(|fault| fault.event.is_some()).enumerate() {
+            let armed = self.armings(fault, dice(self.lanes.len() + number), duration, &check)?;
+            steps.extend(armed.into_iter().map(|step| (step, None)));
+        }
+        let only_triggers = |lane: &&Vec<Fault>| !lane.is_empty() && lane.iter().all(|fault| fault.event.is_some());
+        let has_lanes = self.lanes.len() - self.lanes.iter().filter(only_triggers).count() > 1;
         for (lane, faults) in self.lanes.iter().enumerate() {
-            // The first lane uses the seed itself, so that another lane does not change it.
-            let drawn = self.lane(faults, Dice::new(seed.wrapping_add((lane as u64) << 32)), duration, &check)?;
+            let timed: Vec<_> = faults.iter().filter(|fault| fault.event.is_none()).cloned().collect();
+            let drawn = self.lane(&timed, dice(lane), duration, &check)?;
             total = total.max(drawn.end() + drawn.rest);
-            steps.extend(drawn.steps.into_iter().map(|step| (step, lane)));
+            steps.extend(drawn.steps.into_iter().map(|step| (step, has_lanes.then_some(lane))));
         }
         steps.sort_by_key(|(step, _)| step.at);
         let (steps, lanes) = steps.into_iter().unzip();
         let mut schedule = Schedule { steps, rest: Duration::ZERO };
         schedule.rest = total - schedule.end();
         Ok((schedule, lanes))
+    }
+
+    fn gaps(&self) -> Range<Duration> {
+        self.gaps.clone().unwrap_or(GAPS)
+    }
+
+    fn lasting(&self, fault: &Fault) -> Range<Duration> {
+        fault.lasting.clone().or(self.lasting.clone()).unwrap_or(LASTING)
+    }
+
+    /// Fails if the fault is invalid, or could hit a node that cannot take it. The result is the same for every seed.
+    pub(super) fn validate(
+        &self,
+        fault: &Fault,
+        dice: &mut Dice,
+        check: impl Fn(&Step) -> Result<(), String>,
+    ) -> Result<(), String> {
+        let checked = self.step(fault, Duration::ZERO, dice).and_then(|step| {
+            let is_random = matches!(step.target, Target::Ranks(_)) && step.action != Action::Ring;
+            let alone = |rank| Step { target: Target::Ranks(vec![rank]), ..step.clone() };
+            check(&step)?;
+            (0..self.nodes).filter(|_| is_random).try_for_each(|rank| check(&alone(rank)))
+        });
+        checked.map_err(|why| format!("the fault `{}`: {why}", fault.action.configured()))
+    }
+
+    /// Generates the steps of a trigger. It is armed at the start, and again after each gap and duration.
+    fn armings(
+        &self,
+        fault: &Fault,
+        mut dice: Dice,
+        duration: Duration,
+        check: impl Fn(&Step) -> Result<(), String>,
+    ) -> Result<Vec<Step>, String> {
+        self.validate(fault, &mut dice, check)?;
+        let (mut steps, mut at) = (Vec::new(), Duration::ZERO);
+        while steps.is_empty() || at < duration {
+            for _ in 0..=dice.below(IN_A_ROW) {
+                steps.push(Step { at, ..self.step(fault, at, &mut dice)? });
+            }
+            if steps.len() > MOST {
+                return Err(too_many());
+            }
+            at += dice.time(&self.gaps())? + dice.time(&self.lasting(fault))?;
+        }
+        Ok(steps)
     }
 
     /// Generates a lane in rounds, each of which contains every fault once. Stops when the next fault does not fit
@@ -55,10 +117,7 @@ impl Menu {
     ) -> Result<Schedule, String> {
         // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
         // omit it.
-        for fault in faults {
-            let checked = self.step(fault, Duration::ZERO, &mut dice).and_then(|step| check(&step));
-            checked.map_err(|why| format!("the fault `{}`: {why}", fault.action.configured()))?;
-        }
+        faults.iter().try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
         let (mut schedule, mut round) = (Schedule { steps: Vec::new(), rest: duration }, Vec::new());
         while !faults.is_empty() {
             if round.is_empty() {
@@ -66,18 +125,15 @@ impl Menu {
             }
             let now = schedule.steps.last().map(Step::end).unwrap_or_default();
             let step = self.step(dice.take(&mut round), now, &mut dice)?;
-            let rest = schedule.rest.checked_sub(step.end() - now).filter(|rest| *rest >= self.gaps.start);
+            let rest = schedule.rest.checked_sub(step.end() - now).filter(|rest| *rest >= self.gaps().start);
             // Always complete the first round, so that a test cannot pass without running each of its faults.
             if rest.is_none() && schedule.steps.len() >= faults.len() {
                 break;
             }
             if schedule.steps.len() == MOST {
-                return Err(format!(
-                    "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` \
-                     (the duration of a fault)"
-                ));
+                return Err(too_many());
             }
-            schedule.rest = rest.unwrap_or(self.gaps.start);
+            schedule.rest = rest.unwrap_or(self.gaps().start);
             schedule.steps.push(step);
         }
         Ok(schedule)
@@ -90,9 +146,15 @@ impl Menu {
             (_, true) => return Err("a ring consists of all nodes, so it takes no target".to_owned()),
             (Aim::Fixed(target), _) => target.clone(),
             (Aim::Any(count), _) => dice.ranks(*count, self.nodes)?,
-            (Aim::Half, _) => dice.ranks((self.nodes / 2).max(1), self.nodes)?,
+            (Aim::Usual, _) if fault.event.is_some() => Target::Source,
+            (Aim::Usual, _) if fault.action == Action::Partition => dice.ranks((self.nodes / 2).max(1), self.nodes)?,
+            (Aim::Usual | Aim::Preferably(_), _) => dice.ranks(1, self.nodes)?,
         };
-        let (wait, lasting) = (dice.time(&self.gaps)?, dice.time(fault.lasting.as_ref().unwrap_or(&self.lasting))?);
+        let holders = match (&fault.aim, &target) {
+            (Aim::Preferably(role), Target::Ranks(ranks)) => vec![Holder { role: role.clone(), rank: ranks[0] }],
+            _ => Vec::new(),
+        };
+        let (wait, lasting) = (dice.time(&self.gaps())?, dice.time(&self.lasting(fault))?);
         let action = match fault.action.clone() {
             _ if fault.stops_node && fault.custom.is_none() => {
                 return Err("only `Fault::custom(..)` takes `stops_node()`".to_owned());
@@ -102,8 +164,22 @@ impl Menu {
             Action::Damage { harm, pattern, .. } => Action::Damage { harm, seed: dice.seed(), pattern },
             action => action,
         };
-        Ok(Step { at: now + wait, action, target, lasting })
+        let trigger = match (&fault.event, &fault.delay) {
+            (Some(event), delay) => {
+                Some(Trigger { event: event.clone(), delay: dice.time(delay.as_ref().unwrap_or(&DELAY))? })
+            }
+            (None, Some(_)) => return Err("`after(..)` needs `when(..)` or `when_synced(..)`".to_owned()),
+            (None, None) => None,
+        };
+        Ok(Step { at: now + wait, action, target, lasting, trigger, holders })
     }
+}
+
+fn too_many() -> String {
+    format!(
+        "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` (the duration \
+         of a fault)"
+    )
 }
 
 #[cfg(test)]
@@ -111,10 +187,11 @@ mod tests {
     use super::*;
     use crate::nemesis::file::parse;
 
-    fn drawn_beside(seed: u64, seconds: u64, beside: Vec<Vec<Fault>>) -> (Schedule, Vec<usize>) {
+    fn drawn_beside(seed: u64, seconds: u64, beside: Vec<Vec<Fault>>) -> (Schedule, Vec<Option<usize>>) {
         let [one, two, three] = [1, 2, 3].map(Duration::from_secs);
         let faults = vec![Fault::isolate().of("leader"), Fault::partition(), Fault::kill().lasting(one..one)];
-        let menu = Menu { lanes: [vec![faults], beside].concat(), lasting: one..three, gaps: one..two, nodes: 5 };
+        let menu =
+            Menu { lanes: [vec![faults], beside].concat(), lasting: Some(one..three), gaps: Some(one..two), nodes: 5 };
         menu.draw(seed, Duration::from_secs(seconds), |_| Ok(())).unwrap()
     }
 
@@ -166,11 +243,41 @@ mod tests {
         assert_eq!(drawn_beside(7, 1, other_lanes()).0.to_string(), pinned);
     }
 
+    fn triggers() -> Vec<Vec<Fault>> {
+        vec![vec![Fault::partition().when("Won"), Fault::kill().of_any(2).when_synced("wal/*")]]
+    }
+
+    /// If this test fails, fix the code instead of updating the expected schedule.
+    #[test]
+    fn a_seed_gives_the_same_triggers_in_every_release() {
+        let pinned = "peer schedule 4\n\
+            wait 0ns\npartition it for 1.866s when \"Won\" after 1ms\n\
+            wait 0ns\npartition it for 2.988s when \"Won\" after 11ms\n\
+            wait 0ns\nkill 1,2 for 2.109s when synced \"wal/*\" after 21ms\n\
+            wait 1.038s\npartition 1,2 for 2.691s\n\
+            wait 1.044s\nisolate leader for 1.26s\n\
+            wait 1.317s\nkill 1 for 1s\nwait 1s\nend\n";
+        assert_eq!(drawn_beside(7, 1, triggers()).0.to_string(), pinned);
+    }
+
+    #[test]
+    fn triggers_leave_the_lanes_as_they_are_and_survive_their_file() {
+        for seed in 0..100 {
+            let (schedule, lanes) = drawn_beside(seed, 15, triggers());
+            assert!(schedule.steps.iter().filter(|step| step.trigger.is_none()).eq(&drawn(seed, 15).steps));
+            assert!(lanes.iter().all(Option::is_none));
+            assert_eq!((schedule.steps[0].at, &schedule.steps[0].target), (Duration::ZERO, &Target::Source));
+            assert_eq!(schedule.end() + schedule.rest, Duration::from_secs(15));
+            assert_eq!(parse(&schedule.to_string(), |_| Ok(())), Ok(schedule));
+        }
+    }
+
     #[test]
     fn lanes_are_independent_and_survive_their_file() {
         for seed in 0..100 {
             let (schedule, lanes) = drawn_beside(seed, 15, other_lanes());
-            let of_lane = |lane| schedule.steps.iter().zip(&lanes).filter(move |(_, it)| **it == lane).map(|it| it.0);
+            let of_lane =
+                |lane| schedule.steps.iter().zip(&lanes).filter(move |(_, it)| **it == Some(lane)).map(|it| it.0);
             assert!(of_lane(0).eq(&drawn(seed, 15).steps));
             assert!(of_lane(1).zip(of_lane(1).skip(1)).all(|(one, next)| one.end() < next.at));
             assert!(schedule.has_overlaps());

@@ -1,9 +1,7 @@
-//! Waits for the cluster to recover from faults: for its clients to succeed, and for its roles to have a node.
+//! Waits for the clients to succeed again after faults, and explains a cluster that does not recover.
 //!
 //! Clients must make progress only while no fault is in effect, because a fault may itself be what stops them.
 
-use std::cell::Cell;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,20 +12,17 @@ use peer_runtime::origin::Peer;
 use peer_runtime::scope::eventually;
 
 use super::evidence::{Evidence, error};
-use super::schedule::is_role;
 use super::trial::Trial;
 use crate::history::{Changes, violation};
 
-/// How many operations of each history must succeed between two episodes.
-const PROGRESS: usize = 20;
+/// How many operations of each history must succeed between two episodes, unless the test sets another number.
+pub(super) const PROGRESS: usize = 20;
 /// How long the end of a run waits for the last client to succeed, after the others have.
 const LAST_CLIENT: Duration = Duration::from_secs(3);
 
-/// Makes one attempt to find the node with a role.
-pub(super) type Finder<'a> = Box<dyn Fn() -> Pin<Box<dyn Future<Output = Result<Peer, String>> + 'a>> + 'a>;
-
-pub(super) struct Recovery<'a> {
-    pub(super) roles: Vec<(String, Finder<'a>)>,
+pub(super) struct Recovery {
+    /// How many operations must succeed between two episodes.
+    pub(super) operations: usize,
     pub(super) limit: Duration,
     pub(super) trial: Arc<Trial>,
 }
@@ -46,33 +41,29 @@ enum Lack {
     Role(String),
 }
 
-impl<'a> Recovery<'a> {
-    pub(super) fn finder(&self, role: &str) -> Result<&Finder<'a>, String> {
-        if !is_role(role) {
-            return Err(format!(
-                "`{role}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
-            ));
-        }
-        let found = self.roles.iter().rfind(|(name, _)| name.eq_ignore_ascii_case(role));
-        found.map(|(_, finder)| finder).ok_or_else(|| format!("there is no role `{role}`; add `.role(\"{role}\", ..)`"))
+impl Stall {
+    pub(super) fn of_role(role: &str, last_attempt: Option<String>) -> Self {
+        Self { lack: Lack::Role(role.to_owned()), last_attempt }
     }
+}
 
-    /// Waits for `time`, and then until the clients have made progress. This ensures that every episode hits a working
-    /// cluster, even on a slow machine.
-    pub(super) async fn progress(&self, time: Duration) -> Result<(), Stall> {
-        let histories = self.trial.histories.lock().clone();
+impl Recovery {
+    /// Waits for `time`, and then until so many operations have succeeded. This ensures that every episode hits a
+    /// working cluster, even on a slow machine.
+    pub(super) async fn progress(&self, time: Duration, operations: usize) -> Result<(), Stall> {
+        let histories = if operations == 0 { Vec::new() } else { self.trial.histories.lock().clone() };
         let before: Vec<_> =
             histories.iter().filter_map(|history| Some((history, history.progress()?, history.begun()))).collect();
         io_thread::sleep(time).await;
         for (history, before, begun) in before {
-            let has_gained = |count| history.progress().is_none_or(|now| now >= before + count);
-            // Wait for `PROGRESS` successful operations. If that wait times out, accept a single success, because a
+            let has_gained = |count| history.progress().is_none_or(|now| now >= before.saturating_add(count));
+            // If the wait for the operations times out, accept a single success, because a
             // workload may be slow by design.
             let is_changing = || {
                 let Changes { accepted, failed, running } = history.changes(begun);
                 accepted > 0 || failed + running == 0 || history.progress().is_none()
             };
-            if eventually(self.limit, async || has_gained(PROGRESS) && is_changing()).await.is_ok() {
+            if eventually(self.limit, async || has_gained(operations) && is_changing()).await.is_ok() {
                 continue;
             }
             let lack = match history.changes(begun) {
@@ -84,19 +75,6 @@ impl<'a> Recovery<'a> {
             return Err(Stall { lack, last_attempt: history.last_error() });
         }
         Ok(())
-    }
-
-    /// Returns the node that has `role`. The time limit begins when `healed` completes, because a fault may keep the
-    /// role vacant.
-    pub(super) async fn holder(&self, role: &str, healed: impl Future<Output = ()>) -> Result<Peer, Stall> {
-        let problem = Cell::new(None);
-        let find = async || self.finder(role)?().await.inspect_err(|why| problem.set(Some(why.clone())));
-        let found = tokio::select! {
-            biased;
-            () = healed => eventually(self.limit, &find).await,
-            found = eventually(UNLIMITED, &find) => found,
-        };
-        found.map_err(|_| Stall { lack: Lack::Role(role.to_owned()), last_attempt: problem.take() })
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.

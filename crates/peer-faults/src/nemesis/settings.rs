@@ -9,9 +9,11 @@ use peer_base::util::setting;
 
 /// The file name of the schedule in a bundle.
 pub(crate) const SCHEDULE_FILE: &str = "schedule.txt";
+/// The file name of the faults that began, with their roles. A bundle has it only if it says more than the schedule.
+pub(crate) const PLAYED_FILE: &str = "played.txt";
 const FILE_BYTES: u64 = 16 << 20;
 /// The time limit for shrinking when `PEER_SHRINK` is enabled without a duration.
-const SHRINK: Duration = Duration::from_secs(10 * 60);
+pub(crate) const SHRINK: Duration = Duration::from_secs(10 * 60);
 
 /// Returns the time limit for shrinking a failing schedule, or `None` if shrinking is off.
 pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
@@ -24,7 +26,10 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
-    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else { return Ok(None) };
+    let file = |name| setting::file("PEER_NEMESIS", name);
+    let Some(path) = file(PLAYED_FILE).filter(|path| path.exists()).or_else(|| file(SCHEDULE_FILE)) else {
+        return Ok(None);
+    };
     let text =
         read(&path).map_err(|error| format!("cannot read `{}`, which PEER_NEMESIS names: {error}", path.display()))?;
     Ok(Some((path, text)))

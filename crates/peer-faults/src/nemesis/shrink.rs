@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use peer_base::util::timeouts::Deadline;
+use peer_report::campaign::counted;
 
 use super::schedule::{Schedule, Step};
 use super::timeline;
@@ -26,6 +27,19 @@ pub(crate) struct Shrunk {
     pub(crate) is_complete: bool,
     pub(crate) failed: usize,
     pub(crate) runs: usize,
+}
+
+impl Shrunk {
+    pub(crate) fn summary(&self) -> String {
+        let Self { schedule, is_complete, failed, runs } = self;
+        let how = if *is_complete { "shrunk to" } else { "shrinking stopped early with" };
+        let rate = match *runs {
+            0 => String::new(),
+            MEASUREMENTS => format!(", which failed {failed} of {runs} runs"),
+            _ => format!(", which failed {failed} of the {runs} runs for which there was time"),
+        };
+        format!("{how} {}{rate}", counted(schedule.steps.len(), "fault"))
+    }
 }
 
 /// Shrinks a failing schedule. `suspects` is the number of faults that began before the failure. No new run starts once

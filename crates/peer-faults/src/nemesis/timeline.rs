@@ -12,26 +12,32 @@ use super::schedule::{Schedule, Step};
 
 /// What happens to the step with this index.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) enum Event {
+pub(super) enum Turn {
     Begin(usize),
     End(usize),
+    /// The step begins to wait for the event of its trigger.
+    Arm(usize),
 }
 
-/// Returns all events in order, each with the time since the previous one. At equal times, an end precedes the begin
+/// Returns all turns in order, each with the time since the previous one. At equal times, an end precedes the begin
 /// of a later step, so that those two faults do not overlap.
-pub(super) fn events(schedule: &Schedule) -> Vec<(Duration, Event)> {
-    let (mut events, mut ends) = (Vec::new(), BTreeSet::new());
+pub(super) fn turns(schedule: &Schedule) -> Vec<(Duration, Turn)> {
+    let (mut turns, mut ends) = (Vec::new(), BTreeSet::new());
     for (index, step) in schedule.steps.iter().enumerate() {
         while let Some(&(end, ended)) = ends.first().filter(|(end, _)| *end <= step.at) {
             ends.pop_first();
-            events.push((end, Event::End(ended)));
+            turns.push((end, Turn::End(ended)));
         }
-        events.push((step.at, Event::Begin(index)));
-        ends.insert((step.end(), index));
+        if step.trigger.is_some() {
+            turns.push((step.at, Turn::Arm(index)));
+        } else {
+            turns.push((step.at, Turn::Begin(index)));
+            ends.insert((step.end(), index));
+        }
     }
-    events.extend(ends.into_iter().map(|(end, ended)| (end, Event::End(ended))));
+    turns.extend(ends.into_iter().map(|(end, ended)| (end, Turn::End(ended))));
     let mut now = Duration::ZERO;
-    events.into_iter().map(|(at, event)| (at - std::mem::replace(&mut now, at), event)).collect()
+    turns.into_iter().map(|(at, turn)| (at - std::mem::replace(&mut now, at), turn)).collect()
 }
 
 /// Returns for each step the gap before its episode, if the step is the first of that episode.
@@ -63,9 +69,9 @@ pub(super) fn only(schedule: &Schedule, keeps: impl Fn(usize) -> bool) -> Vec<St
 
 #[cfg(test)]
 mod tests {
-    use super::Event::{Begin, End};
+    use super::Turn::{Arm, Begin, End};
     use super::*;
-    use crate::nemesis::file::{PINNED_3, parse};
+    use crate::nemesis::file::{PINNED_3, PINNED_4, parse};
 
     fn read(lines: &str) -> Schedule {
         parse(&format!("peer schedule 3\n{lines}\nend"), |_| Ok(())).unwrap()
@@ -74,7 +80,7 @@ mod tests {
     #[test]
     fn a_fault_that_begins_as_another_ends_does_not_overlap_it() {
         let schedule = read("wait 1s\nstart mute 0 for 5s\nwait 2s\nkill 1 for 0s\nkill 2 for 3s\npause 0 for 1s");
-        let seconds: Vec<_> = events(&schedule).into_iter().map(|(wait, event)| (wait.as_secs(), event)).collect();
+        let seconds: Vec<_> = turns(&schedule).into_iter().map(|(wait, turn)| (wait.as_secs(), turn)).collect();
         let overlapping = [(1, Begin(0)), (2, Begin(1)), (0, End(1)), (0, Begin(2)), (3, End(0)), (0, End(2))];
         assert_eq!(seconds, [&overlapping[..], &[(0, Begin(3)), (1, End(3))]].concat());
     }
@@ -87,17 +93,20 @@ mod tests {
     }
 
     #[test]
-    fn any_subset_keeps_the_order_of_its_events() {
-        let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
-        for subset in 0..1 << schedule.steps.len() {
+    fn any_subset_keeps_the_order_of_its_turns() {
+        let schedules = [PINNED_3, PINNED_4].map(|text| parse(text, |_| Ok(())).unwrap());
+        for (schedule, subset) in
+            schedules.iter().flat_map(|it| (0..1 << it.steps.len()).map(move |subset| (it, subset)))
+        {
             let keeps = |index: usize| subset >> index & 1 == 1;
             let renumber = |index| keeps(index).then(|| (0..index).filter(|it| keeps(*it)).count());
-            let expected = events(&schedule).into_iter().filter_map(|(_, event)| match event {
+            let expected = turns(schedule).into_iter().filter_map(|(_, turn)| match turn {
+                Arm(index) => renumber(index).map(Arm),
                 Begin(index) => renumber(index).map(Begin),
                 End(index) => renumber(index).map(End),
             });
-            let left = Schedule { steps: only(&schedule, keeps), rest: Duration::ZERO };
-            assert!(events(&left).into_iter().map(|(_, event)| event).eq(expected), "{left}");
+            let left = Schedule { steps: only(schedule, keeps), rest: Duration::ZERO };
+            assert!(turns(&left).into_iter().map(|(_, turn)| turn).eq(expected), "{left}");
         }
     }
 }

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
+use peer_report::campaign::counted;
 use peer_runtime::scope::{self, Scope};
-use rand::Rng;
-use rand::rand_core::UnwrapErr;
-use rand::rngs::SysRng;
 
+use super::guide::{Guide, Log};
+use super::injection::{self, Injection};
 use super::schedule::Schedule;
 use crate::history::{self, HistoryOwner, Recording};
 use crate::network::Net;
+use crate::seed;
 
 #[derive(Default)]
 pub(crate) struct Trial {
@@ -21,18 +22,40 @@ pub(crate) struct Trial {
     pub(crate) is_attempt: bool,
     /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
-    pub(crate) played: OnceLock<Played>,
-    /// The start time of each fault, relative to the start of the attempt.
-    pub(crate) injected: Mutex<Vec<Duration>>,
+    /// The seed of a round after the first. It overrides `PEER_SEED`.
+    pub(crate) round_seed: Option<u64>,
+    /// Set in a round of a campaign.
+    pub(crate) hunt: Option<Hunt>,
+    pub(crate) plan: OnceLock<Plan>,
+    /// The faults, in the order in which they began.
+    pub(crate) injected: Mutex<Vec<Injection>>,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
 }
 
-pub(crate) struct Played {
+/// What the nemesis is to play.
+pub(crate) struct Plan {
     pub(crate) schedule: Schedule,
-    /// The seed that generated the schedule, or `None` if the schedule was supplied ready-made.
+    /// False if the schedule was supplied ready-made.
+    pub(super) is_drawn: bool,
+    /// The seed that draws this schedule again, if there is one.
     pub(crate) seed: Option<u64>,
+    /// The lane of each step that is to overlap another lane.
+    pub(super) lanes: Vec<Option<usize>>,
+    /// No fault begins after the run has taken this long.
+    pub(super) time_limit: Duration,
+}
+
+/// What a campaign and the nemesis of one of its rounds tell each other.
+pub(crate) struct Hunt {
+    /// The first round is an ordinary run.
+    pub(crate) is_first: bool,
+    pub(crate) guide: Option<Arc<Mutex<Guide>>>,
+    /// What the nodes have printed, for the guide.
+    pub(crate) log: Mutex<Log>,
+    /// Set when the nemesis begins: whether the test can run in rounds, or else why not.
+    pub(crate) fitness: Arc<OnceLock<Result<(), &'static str>>>,
 }
 
 impl Trial {
@@ -50,12 +73,44 @@ impl Trial {
     pub(super) fn for_nemesis(scope: &Scope) -> Option<Arc<Self>> {
         let first = Self::of(scope);
         let further = || Arc::new(Self { histories: Arc::clone(&first.histories), ..Self::default() });
-        match first.played.get() {
+        match first.plan.get() {
             // Several tests may use the scope of the program at once.
             _ if !scope.is_test() => Some(further()),
             Some(_) => (!first.is_attempt).then(further),
             None => Some(first),
         }
+    }
+
+    pub(super) fn update(&self, index: usize, change: impl FnMut(&mut Injection)) {
+        self.injected.lock().iter_mut().rfind(|injection| injection.index == index).into_iter().for_each(change);
+    }
+
+    /// Returns the schedule that repeats the injected faults, and how many of its steps include all that began before
+    /// `time`.
+    pub(crate) fn played(&self, time: Duration) -> Option<(Schedule, usize)> {
+        Some(injection::played(&self.plan.get()?.schedule, &self.injected.lock(), time))
+    }
+
+    /// Returns the faults that have taken effect.
+    pub(crate) fn effective(&self) -> Vec<Injection> {
+        self.injected.lock().iter().filter(|injection| injection.took_effect).cloned().collect()
+    }
+
+    /// Counts the operations of all histories.
+    pub(crate) fn operations(&self) -> usize {
+        self.histories.lock().iter().map(|history| history.begun()).sum()
+    }
+
+    /// Describes a run that has passed. Returns `None` if no nemesis has run.
+    pub(crate) fn summary(&self) -> Option<String> {
+        let (plan, faults, operations) = (self.plan.get()?, self.effective().len(), self.operations());
+        let beside = (operations > 0).then(|| format!(" beside {}", counted(operations, "operation")));
+        let seed = plan.seed.or(self.seed.get().copied()).map(|seed| format!("; PEER_SEED={seed}"));
+        Some(format!(
+            "the nemesis injected {}{}",
+            counted(faults, "fault"),
+            String::from_iter(beside.into_iter().chain(seed))
+        ))
     }
 }
 
@@ -69,7 +124,7 @@ pub(crate) fn watch_histories() {
 pub(super) fn fresh_seed() -> u64 {
     // The harness reports an invalid `PEER_SEED`.
     let seed = setting::seed().ok().flatten().or_else(|| Net::current().as_ref().map(Net::seed));
-    seed.unwrap_or_else(|| UnwrapErr(SysRng).next_u32().into())
+    seed.unwrap_or_else(seed::fresh)
 }
 
 fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
@@ -80,7 +135,8 @@ fn add_history(history: Arc<dyn Recording>) -> Option<HistoryOwner> {
     histories.retain(|history| scope.is_test() || Arc::strong_count(history) > 1);
     let seed: Box<dyn Fn() -> u64 + Send> = if trial.is_attempt {
         // Give each history of the test its own numbers.
-        let (seed, fresh, number) = (Arc::clone(&trial.seed), fresh_seed(), (histories.len() as u64) << 48);
+        let (seed, fresh, number) =
+            (Arc::clone(&trial.seed), trial.round_seed.unwrap_or_else(fresh_seed), (histories.len() as u64) << 48);
         Box::new(move || seed.get_or_init(|| fresh) ^ number)
     } else {
         // A failure might have no report to show a random seed.

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_runtime::api::options::Endpoint;
+use peer_runtime::diag::fault_band::FaultBand;
 use peer_runtime::scope::Scope;
 use peer_switch::rule::{Hosts, Rule};
 use peer_switch::subnet::host_name;
+use tokio::sync::oneshot;
 
 use crate::switched::session::NetworkSession;
 
@@ -26,6 +28,7 @@ use crate::switched::session::NetworkSession;
 pub struct NetFault {
     session: Arc<NetworkSession>,
     number: u64,
+    pub(crate) band: Option<FaultBand>,
 }
 
 impl NetFault {
@@ -98,8 +101,11 @@ impl Operation {
     /// on `hosts`.
     pub(super) async fn inject(self, rule: Rule, text: String, hosts: Hosts) -> Result<NetFault, Error> {
         let Self { name, scope, session } = self;
-        let number = session.inject(name, rule, (text, hosts), move |band| scope.add_band(band)).await?;
-        Ok(NetFault { session, number })
+        let (sender, mut band) = oneshot::channel();
+        // The receiver is gone if the caller has stopped waiting.
+        let begun = move |band: &FaultBand| (scope.add_band(band), drop(sender.send(band.clone()))).0;
+        let number = session.inject(name, rule, (text, hosts), begun).await?;
+        Ok(NetFault { session, number, band: band.try_recv().ok() })
     }
 }
 

@@ -11,19 +11,21 @@ use peer_runtime::process::client::{Output, Process, SpawnRequest, Spawned, Stdi
 use peer_runtime::process::{client, launch};
 use peer_switch::network::{Network, redirect_process, unblocked};
 use peer_switch::protocol::SWITCH;
-use rand::RngExt;
-use rand::rand_core::UnwrapErr;
-use rand::rngs::SysRng;
 
 use super::session::NetworkSession;
+use crate::seed;
 
 /// Starts a network, and returns the session that owns it. If its switch exits unexpectedly, `on_lost` is called with
-/// the reason.
-pub(crate) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Result<Arc<NetworkSession>, Error> {
+/// the reason. `seed` overrides `PEER_SEED`.
+pub(crate) async fn start(
+    on_lost: impl FnOnce(String) + Send + 'static,
+    seed: Option<u64>,
+) -> Result<Arc<NetworkSession>, Error> {
     let failed = |kind, what: String| Error::new(kind, "creating a network", what);
     let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
     redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
-    let seed = seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
+    let chosen = setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
+    let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
     let node = launch::request(&StartOptions::new())?;
     let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };
     let spawned = io_thread::run(client::spawn(request, None)).await;
@@ -37,11 +39,6 @@ pub(crate) async fn start(on_lost: impl FnOnce(String) + Send + 'static) -> Resu
     }
     io_thread::spawn(watch(Arc::clone(&process), console, on_lost));
     Ok(NetworkSession::new(network, Some(process)))
-}
-
-fn seed() -> Result<u64, String> {
-    let chosen = setting::seed()?;
-    Ok(chosen.unwrap_or_else(|| UnwrapErr(SysRng).random()))
 }
 
 async fn watch(switch: Arc<Process>, console: Option<OwnedFd>, on_lost: impl FnOnce(String)) {

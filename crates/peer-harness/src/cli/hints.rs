@@ -12,6 +12,7 @@ Environment:
   RUST_TEST_THREADS=N       as --test-threads
   PEER_TIMETRAP_FACTOR=N    multiplies every time limit
   PEER_SEED=SEED            the seed of random orders and faults
+  PEER_CAMPAIGN=TIME        run each test with a nemesis in varied rounds for this long
   PEER_CRASH_STATE=FILE     replays a crash state of an exploration (feature `faults`)
   PEER_NEMESIS=FILE         replays a schedule of the nemesis (feature `faults`)
   PEER_SHRINK=TIME          shrinks the schedule of a failed test for this long

@@ -10,12 +10,13 @@ use peer_report::facts::files::Core;
 use peer_report::json::result_json;
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
-use peer_report::render::result::{Rendered, skip_reason};
+use peer_report::render::result::{Rendered, round, skip_reason};
 use peer_report::report::{Attempt, Report};
 use peer_report::verdict::TestVerdict;
 
 use super::plain;
 use crate::bundle::{Bundle, cores, github, index, sources};
+use crate::event::Note;
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::{bundle, running};
 
@@ -50,6 +51,15 @@ impl Bundles {
             plain::problems(&problems);
         }
     }
+}
+
+/// Writes the bundle of a failure that is no result, and returns the note about it.
+pub(super) fn aside(mut finished: Finished) -> Note {
+    let written = if bundle::is_wanted() { write(&mut finished, false) } else { Ok(()) };
+    let Rendered { headline, last, .. } = Rendered::of(&finished.report);
+    let page = last.bundle.page.as_ref().map(|page| format!("its bundle: {}", page.display()));
+    let rest: String = written.err().into_iter().chain(page).map(|text| format!("; {text}")).collect();
+    Note::Progress(format!("the other failure: {headline}{rest}"))
 }
 
 /// Writes a bundle for each attempt that is still running when the process exits. `why` is reported as the failure.
@@ -118,8 +128,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let (report, mut problems) = (result.report, Vec::new());
     let fails = report.verdict.fails();
     let own = report.test().filter(|test| test.retries > 0).map(|test| (report.attempt, test.retries as usize + 1));
-    let round = (report.rounds > 1).then_some((report.round as usize, report.rounds as usize));
-    let attempts = [("round", round), ("attempt", own), ("nextest attempt", nextest_attempt())];
+    let attempts = [("attempt", own), ("nextest attempt", nextest_attempt())];
     let attempts = attempts.iter().filter_map(|(what, at)| at.map(|(number, of)| format!("{what} {number} of {of}")));
     let is_retry = report.attempt > 1 || nextest_attempt().is_some_and(|(number, _)| number > 1);
     let headline = if fails { result.headline.clone() } else { skip_reason(&report.verdict).unwrap_or_default() };
@@ -129,7 +138,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     let entry = index::IndexEntry {
         name: &report.name,
         verdict: if is_retry && report.verdict.is_ok() { "flaky" } else { result_json::words(&report.verdict).1 },
-        attempt: attempts.collect::<Vec<_>>().join(", "),
+        attempt: round(report).into_iter().chain(attempts).collect::<Vec<_>>().join(", "),
         is_retry,
         took: result.last.took,
         headline: &Palette::Plain.sanitize(&headline),

@@ -13,6 +13,7 @@ use peer_report::render::palette::Palette;
 use peer_report::render::result::round;
 use peer_report::verdict::ShouldPanic;
 
+use super::campaign::Campaigns;
 use super::{length, plain, uncaptured};
 use crate::event::Event;
 use crate::outcome::Finished;
@@ -57,6 +58,7 @@ pub(crate) struct Libtest {
     /// The failure reason to print for nextest, if no panic message already shows it.
     headline: Option<String>,
     pub(crate) destination: Destination,
+    campaigns: Campaigns,
     #[cfg(feature = "harness")]
     bundles: super::bundle::Bundles,
 }
@@ -102,6 +104,15 @@ impl Libtest {
             Event::Interrupted => self.destination = Destination::Uncaptured,
             #[cfg(feature = "harness")]
             Event::Retried(finished) => self.bundles.retried(*finished),
+            #[cfg(feature = "harness")]
+            Event::FailedAside(finished) => {
+                uncaptured::print_note(&finished.report.name.clone(), &super::bundle::aside(*finished))
+            }
+            Event::Campaign(mut campaign) => self
+                .campaigns
+                .update(&mut campaign)
+                .iter()
+                .for_each(|note| uncaptured::print_note(&campaign.test, note)),
             Event::UnitFinished { mut finished, .. } => self.finished(&mut finished),
             Event::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part of the failure
@@ -119,6 +130,7 @@ impl Libtest {
         #[cfg(feature = "harness")]
         self.bundles.record(finished);
         let report = &finished.report;
+        self.campaigns.finished(report);
         let fails = report.verdict.fails();
         if let Some(last) = report.attempts.last().filter(|_| !fails) {
             last.output

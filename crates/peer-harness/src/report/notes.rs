@@ -19,7 +19,7 @@ pub(crate) fn note(name: &str, note: &Note) -> String {
         Note::SignalsNotWatched(error) => {
             format!("cannot watch signals: {error}; Ctrl-C will kill this run at once")
         }
-        Note::Caveat(text) | Note::Progress(text) | Note::Problem(text) => text.clone(),
+        Note::Caveat(text) | Note::Campaign(text) | Note::Progress(text) | Note::Problem(text) => text.clone(),
     };
     let text = text.replace('\n', " ");
     if name.is_empty() { text } else { format!("`{name}`: {text}") }

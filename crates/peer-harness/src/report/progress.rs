@@ -1,10 +1,12 @@
 //! Tracks the running tests and hooks, in order to draw the progress line and to report long-running ones.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
 use peer_base::util::timeouts;
+use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
 
 use crate::event::{Event, Running};
@@ -18,6 +20,8 @@ pub(super) struct Progress {
     pub(super) done: usize,
     failed: usize,
     entries: Vec<ProgressEntry>,
+    /// The test and the progress of each running campaign.
+    campaigns: BTreeMap<String, String>,
     drawn: Option<Instant>,
 }
 
@@ -47,6 +51,14 @@ impl Progress {
                 self.remove(&finished.report.name);
                 self.done = *done;
                 self.failed += usize::from(finished.report.verdict.fails());
+            }
+            Event::Campaign(campaign) => {
+                // The entry is that of the first round.
+                self.remove(&campaign.test);
+                match campaign.state {
+                    State::Running => self.campaigns.insert(campaign.test.clone(), campaign.brief()),
+                    _ => self.campaigns.remove(&campaign.test),
+                };
             }
             Event::HookPassed { name } => self.remove(name),
             _ => {}
@@ -101,6 +113,7 @@ impl Progress {
             text.push_str(&format!("  {} ({}s)", running.name, running.since.elapsed().as_secs()));
             text.extend(running.scope.progress().text().map(|progress| format!(": {progress}")));
         }
+        text.extend(self.campaigns.iter().map(|(test, progress)| format!("  {test}: {progress}")));
         Palette::Plain.sanitize(&text).into_owned()
     }
 }

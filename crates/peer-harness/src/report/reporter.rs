@@ -4,7 +4,8 @@ use std::thread::{self, JoinHandle};
 
 use peer_report::render::result::Rendered;
 
-use super::bundle::Bundles;
+use super::bundle::{self, Bundles};
+use super::campaign::Campaigns;
 use super::human::Human;
 #[cfg(feature = "junit")]
 use super::junit::JUnit;
@@ -70,6 +71,7 @@ struct Reporter {
     junit: Option<JUnit>,
     progress: Progress,
     bundles: Bundles,
+    campaigns: Campaigns,
 }
 
 enum Lines {
@@ -92,6 +94,7 @@ impl Reporter {
             junit: settings.junit.as_deref().map(JUnit::create).transpose()?,
             progress: Progress::default(),
             bundles: Bundles::default(),
+            campaigns: Campaigns::default(),
         })
     }
 
@@ -136,9 +139,19 @@ impl Reporter {
                 super::uncaptured::repeat_caveat(&name, &note);
             }
             Event::Retried(finished) => self.bundles.retried(*finished),
+            Event::FailedAside(finished) => {
+                self.event(Event::Noted { name: finished.report.name.clone(), note: bundle::aside(*finished) })
+            }
+            Event::Campaign(mut campaign) => {
+                if let Some(note) = self.campaigns.update(&mut campaign) {
+                    self.event(Event::Noted { name: campaign.test.clone(), note });
+                }
+                self.send(&Message::Event(&Event::Campaign(campaign)));
+            }
             Event::UnitFinished { mut finished, done } => {
                 finished.add_rerun();
                 self.bundles.record(&mut finished);
+                self.campaigns.finished(&finished.report);
                 self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
             }
             Event::ProcessExits { running, printed } => {

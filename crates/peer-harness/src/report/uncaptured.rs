@@ -69,9 +69,10 @@ pub(crate) fn print_cleared(name: &str, cleared: std::io::Result<Option<std::pat
     }
 }
 
-/// If `note` is a caveat, repeats it on nextest's own standard error, where the user sees it even if the test passes.
+/// If `note` is a caveat or news of a campaign, repeats it on nextest's own standard error, where the user sees it even
+/// if the test passes.
 pub(super) fn repeat_caveat(name: &str, note: &Note) {
-    if matches!(note, Note::Caveat(_)) {
+    if matches!(note, Note::Caveat(_) | Note::Campaign(_)) {
         show_in_nextest(&format!("[peer] {}", notes::note(name, note)));
     }
 }

@@ -14,11 +14,12 @@ use peer_runtime::scope::{Conclusion, Scope, Show};
 use super::booting::Booting;
 use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
+use super::nemesis::Run;
 use super::shared::Client;
-use super::worker::{Job, Purpose, Worker};
+use super::worker::{Job, OwnNetwork, Purpose, Worker};
 use crate::concurrent::Presence;
 use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
-use crate::event::{EventSink, Note};
+use crate::event::Note;
 use crate::everywhere;
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, claim_panic};
 
@@ -85,17 +86,18 @@ fn with(fixtures: &Fixtures, passed: &[Option<Value>]) -> Fixtures {
     fixtures.and(passed.iter().flatten().cloned())
 }
 
-/// Runs `test` once. Calls `on_start` with the attempt's scope. If `show` is set, it receives the peers' output.
+/// Runs `test` once. If `show` is set, it receives the peers' output.
 pub(super) fn run(
     test: &'static Test,
     around: &Surroundings,
     show: Option<Show>,
-    (cancel, sink): (&Cancel, &EventSink),
-    on_start: impl FnOnce(&Scope),
+    cancel: &Cancel,
+    Run { seed, on_start, notes }: Run<'_>,
 ) -> AttemptOutcome {
-    let needs_network = test.network || around.needs_network;
+    let note = |note| notes.borrow_mut().push(note);
+    let network = (test.network || around.needs_network).then_some(OwnNetwork { seed });
     let runtime = test.runtime(around.levels.iter().any(|level| level.init.is_some()));
-    let mut worker = Worker::new(&test.path(), runtime, show, cancel, &around.outer, needs_network);
+    let mut worker = Worker::new(&test.path(), runtime, show, cancel, &around.outer, network);
     worker.should_panic = test.should_panic != ShouldPanic::No;
     let scope = worker.scope().clone();
     let _present = Presence::of_scope(&scope);
@@ -127,7 +129,7 @@ pub(super) fn run(
     around.hosts.iter().for_each(|host| host.share_policy(&scope));
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
-    apply(test, &mut outcome, conclusion, sink);
+    apply(test, &mut outcome, conclusion, note);
     let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
     let has_report = !passes && !outcome.attempt.is_skip();
     outcome.attempt.problem.iter_mut().for_each(|problem| claim_panic(problem, &scope, has_report));
@@ -157,19 +159,19 @@ pub(super) fn run(
     outcome.attempt.lost_skip = lost_skip.filter(|_| has_report && !may_have_skipped);
     outcome.attempt.directory = match scope.clear(!has_report) {
         Ok(Some(directory)) if !has_report => {
-            sink.note(&test.path(), Note::DirectoryKept(directory));
+            note(Note::DirectoryKept(directory));
             None
         }
         Ok(directory) => directory,
         Err(error) => {
-            sink.note(&test.path(), Note::Problem(error.to_string()));
+            note(Note::Problem(error.to_string()));
             None
         }
     };
     if !has_report {
         scope.note_stale_handles();
         let blocked = outcome.attempt.blocked.iter().cloned();
-        blocked.for_each(|blocked| sink.note(&test.path(), Note::Blocked(blocked)));
+        blocked.for_each(|blocked| note(Note::Blocked(blocked)));
     }
     scope.forget_peers();
     outcome
@@ -318,7 +320,7 @@ impl Teardown<'_> {
 }
 
 /// Lets the incidents of the test's scope replace a pass or a skip, and reports the warnings.
-fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, sink: &EventSink) {
+fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, note: impl Fn(Note)) {
     if let Some(error) = conclusion.lost_network {
         let consequence = outcome.attempt.problem.replace(Problem::NotRun(error.to_string()));
         outcome.attempt.comments.extend(consequence.map(|problem| problem.to_string()));
@@ -330,7 +332,7 @@ fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, sink
     };
     let Consequences { problem, warnings } = Consequences::of(conclusion.incidents, ended);
     if ended != Ended::Failed {
-        warnings.iter().for_each(|line| sink.note(&test.path(), Note::Caveat(line.clone())));
+        warnings.iter().for_each(|line| note(Note::Caveat(line.clone())));
     }
     outcome.attempt.problem = problem.or(outcome.attempt.problem.take());
     // Also add the lines as comments, because JSON and JUnit reports contain comments but not notes.

@@ -12,7 +12,7 @@ use peer_runtime::scope::{Scope, Show};
 
 use super::cancel::Cancel;
 use super::nemesis;
-use super::worker::{Job, Purpose, Worker};
+use super::worker::{Job, OwnNetwork, Purpose, Worker};
 use crate::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
 use crate::event::{EventSink, Note};
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_panic};
@@ -31,7 +31,7 @@ pub(super) struct GroupScope {
 impl GroupScope {
     pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
         let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
-        let worker = Worker::new(name, spec, show, cancel, outer, needs_network);
+        let worker = Worker::new(name, spec, show, cancel, outer, needs_network.then_some(OwnNetwork { seed: None }));
         // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
         worker.scope().barriers().restrict_to_nodes();
         Self { worker, has_reported_directory: false }

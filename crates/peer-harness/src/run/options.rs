@@ -1,5 +1,7 @@
 //! The options of a run, from the command line and the environment.
 
+use std::time::Duration;
+
 use crate::event::EventSink;
 
 /// How to run a plan.
@@ -23,6 +25,8 @@ pub(crate) struct Options {
     pub(crate) factor: f64,
     /// Whether no further test starts after a failure.
     pub(crate) fail_fast: bool,
+    /// For how long each test with a nemesis runs in rounds.
+    pub(crate) campaign: Option<Duration>,
     pub(crate) filtered: usize,
     /// Set if the groups stay open for later plans, as under stock libtest. It receives their live output.
     pub(crate) lasting: Option<EventSink>,

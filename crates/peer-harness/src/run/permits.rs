@@ -13,19 +13,27 @@ use peer_runtime::resources::slots::{self, Wait};
 
 use super::cancel::{Cancel, Subscription};
 
-/// Grants the slots of a run, or of a group's reservation. Only one thread requests slots, so they are granted in the
-/// order of its requests.
+/// Grants the slots of a run, or of a group's reservation. They are granted in the order of the requests, which come
+/// from the scheduler's thread and from campaigns.
 #[derive(Clone)]
 pub(super) struct Limiter(Arc<LimiterState>);
 
 struct LimiterState {
     capacity: u32,
-    used: Mutex<u32>,
+    queue: Mutex<Queue>,
     changed: Condvar,
     cancel: Cancel,
     /// For a group's limiter, the permit for the reserved slots, including the shared slots. `None` for the limiter of
     /// a run.
     reservation: Option<Permit>,
+}
+
+#[derive(Default)]
+struct Queue {
+    used: u32,
+    /// How many requests were made, and how many of them were granted.
+    requested: u64,
+    granted: u64,
 }
 
 /// Slots that a test, a hook or a group holds.
@@ -45,7 +53,7 @@ impl Limiter {
             // Acquire the lock before notifying. Another thread may have checked for an interrupt just before the
             // interrupt came. Once the lock is free, that thread is waiting on the condition variable, and cannot miss
             // the notification.
-            drop(shared.used.lock());
+            drop(shared.queue.lock());
             shared.changed.notify_all();
             slots::cancel_all();
         });
@@ -53,29 +61,38 @@ impl Limiter {
     }
 
     fn new(capacity: u32, cancel: &Cancel, reservation: Option<Permit>) -> Self {
-        let (used, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
-        Self(Arc::new(LimiterState { capacity, used, changed, cancel, reservation }))
+        let (queue, changed, cancel) = (Mutex::default(), Condvar::new(), cancel.clone());
+        Self(Arc::new(LimiterState { capacity, queue, changed, cancel, reservation }))
     }
 
     /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
     /// other runs hold the shared slots for a long time.
     pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Permit> {
-        let LimiterState { capacity, used, changed, cancel, reservation } = &*self.0;
+        let LimiterState { capacity, queue, changed, cancel, reservation } = &*self.0;
         let slots = weight.clamp(1, *capacity);
-        let mut used = used.lock();
-        while !cancel.is_interrupted() && *used + slots > *capacity {
-            used = changed.wait(used);
+        let mut queue = queue.lock();
+        let ticket = queue.requested;
+        queue.requested += 1;
+        while !cancel.is_interrupted() && (queue.granted < ticket || queue.used + slots > *capacity) {
+            queue = changed.wait(queue);
         }
         if cancel.is_interrupted() {
             return None;
         }
-        *used += slots;
-        drop(used);
+        queue.used += slots;
+        queue.granted += 1;
+        drop(queue);
+        changed.notify_all();
         let mut permit = Permit { limiter: self.clone(), slots, _user_slots: None };
         if reservation.is_none() {
             permit._user_slots = Some(slots::take_for(weight, on_wait)?);
         }
         Some(permit)
+    }
+
+    /// Returns how many tests of this weight can run at once.
+    pub(super) fn room_for(&self, weight: u32) -> u32 {
+        (self.0.capacity.min(slots::keep_to(None, 1)) / weight.max(1)).max(1)
     }
 
     /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
@@ -98,7 +115,7 @@ impl Permit {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        *self.limiter.0.used.lock() -= self.slots;
+        self.limiter.0.queue.lock().used -= self.slots;
         self.limiter.0.changed.notify_all();
     }
 }

@@ -12,6 +12,8 @@ use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
+use peer_report::render::result::Rendered;
+use peer_report::report::OF_CAMPAIGN;
 use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::resources::slots::{self, Wait};
 use peer_runtime::scope::{self, Scope, Show};
@@ -20,9 +22,9 @@ use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
 use super::hooks::{Hooks, Open, Refusal};
 use super::lasting::Lasting;
-use super::nemesis::{self, Attempting, OnStart};
+use super::nemesis::{self, Attempting, Campaigning, Ended};
 use super::options::Options;
-use super::permits::Limiter;
+use super::permits::{Limiter, Permit};
 use super::results::Results;
 use super::retry::{self, Tried};
 use super::tally::Tally;
@@ -248,13 +250,12 @@ impl Scheduler<'_> {
                     }
                     (Item::Test(test), None, Some(permit)) => {
                         // Run the test on this thread if the following items would have to wait for it anyway.
-                        let is_inline = is_sequence || permit.is_everything();
+                        let is_inline = is_sequence || permit.is_everything() && self.options.campaign.is_none();
                         // The closure is cloned so that it can still run on this thread if spawning fails. The `Arc`
                         // lets both copies own the permit.
                         let permit = Arc::new(permit);
                         let run = move || {
-                            let verdict = self.test(test, context);
-                            drop(permit);
+                            let verdict = self.test(test, context, (permit, is_sequence));
                             let mut tally = tally.lock();
                             tally.count(&verdict);
                             // A test that was skipped because its init hook failed counts as a failure.
@@ -310,19 +311,31 @@ impl Scheduler<'_> {
         items
     }
 
-    /// Runs all rounds of a test. Returns the verdict of the first round that failed, or of the last round if none
-    /// failed.
-    fn test(&self, test: &'static Test, context: &Context) -> TestVerdict {
-        let name = test.path();
+    /// Runs all rounds of a test, with the slots of `permit`. Returns the verdict of the first round that failed, or of
+    /// the last round if none failed.
+    fn test(&self, test: &'static Test, context: &Context, (permit, is_sequence): (Arc<Permit>, bool)) -> TestVerdict {
+        let (name, permit) = (test.path(), Mutex::new(Some(permit)));
         let _registered = running::register(&name);
         let mut around = context.surroundings.clone();
         around.limit = test.timetrap.map_or(around.limit, |limit| attempt::scaled(limit, self.options.factor));
         let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
+        let attempting = Attempting {
+            test,
+            sink: self.sink,
+            is_pointless: &is_pointless,
+            announce: &|scope| self.results.started(&name, UnitKind::Test, scope, 1),
+            run: &|run| attempt::run(test, &around, self.show(&name), self.cancel, run),
+        };
+        let mut first = match self.campaign(attempting, context, (&permit, is_sequence)) {
+            Some(Ended::Campaign(verdict)) => return verdict,
+            Some(Ended::Ordinary(first)) => Some(*first),
+            None => None,
+        };
         let mut total = TestVerdict::Passed;
-        for round in 1..=test.repeat.rounds {
+        for own_round in 1..=test.repeat.rounds {
             let (round, rounds) = match (test.repeat.rounds, context.round) {
                 (1, Some(of_group)) => of_group,
-                (rounds, _) => (round, rounds),
+                (rounds, _) => (own_round, rounds),
             };
             let retried = |outcome: AttemptOutcome| {
                 let verdict = outcome.attempt.verdict();
@@ -330,17 +343,10 @@ impl Scheduler<'_> {
                 self.sink.send(Event::Retried(Box::new(finished.in_round(round, rounds))));
             };
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
-                let on_start = |scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
-                let run = |on_start: OnStart<'_>| {
-                    attempt::run(test, &around, self.show(&name), (self.cancel, self.sink), on_start)
-                };
-                nemesis::attempt(Attempting {
-                    test,
-                    sink: self.sink,
-                    is_pointless: &is_pointless,
-                    on_start: &on_start,
-                    run: &run,
-                })
+                let announce = &|scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
+                let before = context.round.map_or(0, |(round, _)| (round - 1).saturating_mul(test.repeat.rounds));
+                let attempting = Attempting { announce, ..attempting };
+                first.take().unwrap_or_else(|| nemesis::attempt(&attempting, before.saturating_add(own_round)))
             });
             let init_failed = matches!(last.attempt.problem, Some(Problem::Init { .. }));
             attempts.push(self.results.report_init(last, verdict.fails()));
@@ -356,6 +362,30 @@ impl Scheduler<'_> {
             }
         }
         total
+    }
+
+    /// Offers the test a campaign, if the run asks for one. A repeated group has it only in its first round.
+    fn campaign(
+        &self,
+        attempting: Attempting<'_>,
+        Context { limiter, round, .. }: &Context,
+        (permit, is_sequence): (&Mutex<Option<Arc<Permit>>>, bool),
+    ) -> Option<Ended> {
+        let (test, is_first) = (attempting.test, round.is_none_or(|(round, _)| round == 1));
+        nemesis::campaign(&Campaigning {
+            attempting,
+            limit: self.options.campaign.filter(|_| is_first && test.repeat.rounds > 0)?,
+            parallel: if is_sequence { 1 } else { limiter.room_for(weight(test)) },
+            release: &|| drop(permit.lock().take()),
+            acquire: &|| Some(Box::new(limiter.acquire(weight(test), &mut |_| {})?)),
+            report: &|outcome, verdict, round| {
+                let finished = Finished::new(&test.path(), Subject::Test(test), verdict, vec![outcome]);
+                let finished = if let Some(round) = round { finished.in_round(round, OF_CAMPAIGN) } else { finished };
+                let headline = Rendered::of(&finished.report).headline;
+                self.results.finished(finished);
+                headline
+            },
+        })
     }
 }
 

@@ -46,6 +46,12 @@ pub(super) type JobResult = Result<Option<Value>, Problem>;
 /// A job for a worker: a closure that is called on the worker's thread to create the future to run.
 pub(super) type Job = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = Result<Option<Value>, Raised>>>> + Send>;
 
+/// Asks for a network that belongs to the worker's scope.
+pub(super) struct OwnNetwork {
+    /// Overrides `PEER_SEED`.
+    pub(super) seed: Option<u64>,
+}
+
 /// What a job is for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
@@ -121,7 +127,7 @@ impl Worker {
         show: Option<Show>,
         cancel: &Cancel,
         outer: &[Scope],
-        needs_network: bool,
+        network: Option<OwnNetwork>,
     ) -> Self {
         let (events, inbox) = mpsc::channel();
         let has_crashed = Arc::new(AtomicBool::new(false));
@@ -133,8 +139,8 @@ impl Worker {
             }
         };
         let scope = Scope::of_test(name.to_owned(), show, Arc::new(listener), outer.to_vec());
-        if needs_network {
-            threads::block_on(scope.network().require(scope.on_network_lost()));
+        if let Some(OwnNetwork { seed }) = network {
+            threads::block_on(scope.network().require(scope.on_network_lost(), seed));
         }
         Self { has_crashed, ..Self::within(name, spec, scope, (events, inbox), cancel) }
     }
@@ -507,7 +513,7 @@ mod tests {
     #[test]
     fn a_job_that_cannot_run_is_leaked() {
         let spec = RuntimeSpec { flavor: Flavor::CurrentThread, worker_threads: None };
-        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], false);
+        let mut worker = Worker::new("ended", spec, None, &Cancel::default(), &[], None);
         assert!(worker.run(Duration::MAX, Purpose::OnlyWork, Box::new(|| Box::pin(async { Ok(None) }))).is_ok());
         while !worker.released {
             let event = worker.inbox.recv().expect("its thread ends");

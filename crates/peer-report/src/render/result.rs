@@ -26,7 +26,7 @@ use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
 use crate::foreign::log_lines::pattern;
 use crate::problem::Problem;
-use crate::report::{Attempt, Blocked, Report, Unit};
+use crate::report::{Attempt, Blocked, OF_CAMPAIGN, Report, Unit};
 use crate::verdict::{SkippedBy, TestVerdict};
 
 /// Stands for the attempt of a test that did not run.
@@ -243,7 +243,11 @@ pub fn blocked(Blocked { hook, after }: &Blocked) -> String {
 
 /// The number of the round, if the test is repeated.
 pub fn round(report: &Report) -> Option<String> {
-    (report.rounds > 1).then(|| format!("round {} of {}", report.round, report.rounds))
+    match report.rounds {
+        OF_CAMPAIGN => Some(format!("round {} of a campaign", report.round)),
+        1 => None,
+        rounds => Some(format!("round {} of {rounds}", report.round)),
+    }
 }
 
 /// The verdict as it appears in a test's result line, in libtest's wording.

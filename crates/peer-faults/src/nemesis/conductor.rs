@@ -1,0 +1,245 @@
+//! Decides when each fault of a schedule begins and ends, and which nodes it hits.
+//!
+//! The time of the schedule stands still while the conductor waits, for example for a restart. The faults in effect then
+//! last longer, and so the overlaps stay as the schedule has them. But those faults may be the reason for the wait. So
+//! each such wait has a limit, after which the conductor goes on or lets the faults end.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::Deadline;
+use peer_runtime::origin::Peer;
+use tokio::sync::mpsc;
+
+use super::board::{Board, Stage};
+use super::cluster::Cluster;
+use super::evidence::Evidence;
+use super::recovery::{PROGRESS, Recovery, Stall};
+use super::roles::{self, Roles};
+use super::schedule::{Action, Event, Holder, Schedule, Step, Target};
+use super::timeline::{self, Turn};
+use super::triggers::{self, Armed, Sign};
+
+/// How long the schedule stands still during a fault for a restart, or for the function `begin` of a custom fault.
+/// After that it goes on beside them.
+const SETTLING: Duration = Duration::from_secs(2);
+/// How long the faults in effect are extended for a fault that cannot begin yet, for example because its role is
+/// vacant.
+pub(super) const EXTENSION: Duration = Duration::from_secs(5);
+
+/// A fault that is now on the board.
+pub(super) struct Cue {
+    pub(super) index: usize,
+    /// Whether no other fault was on the board.
+    pub(super) opens_episode: bool,
+    pub(super) start: Start,
+}
+
+pub(super) enum Start {
+    /// `planned` are the faults during which it is to begin, and `actual` those that are really in effect.
+    Now { aimed: Aimed, planned: BTreeSet<usize>, actual: BTreeSet<usize> },
+    /// The event of its trigger has occurred on the node with this rank.
+    AfterEvent { source: usize, at: Instant },
+}
+
+/// The nodes that a fault hits, and the known holders of roles at that moment.
+pub(super) struct Aimed {
+    pub(super) hit: Vec<Peer>,
+    pub(super) holders: Vec<(String, Peer)>,
+}
+
+pub(super) struct Conductor<'a, 'r> {
+    pub(super) schedule: &'a Schedule,
+    pub(super) cluster: &'a Cluster,
+    pub(super) roles: &'a Roles<'r>,
+    pub(super) recovery: &'a Recovery,
+    pub(super) board: &'a Board,
+    pub(super) cues: mpsc::UnboundedSender<Cue>,
+    /// After this time, no further fault begins.
+    pub(super) curfew: Deadline,
+}
+
+impl Conductor<'_, '_> {
+    /// Plays the schedule to its end. `overhear` gets each line of the nodes.
+    pub(super) async fn run(
+        self,
+        evidence: &RefCell<Evidence<'_>>,
+        overhear: Option<impl Fn(&str, usize, Instant)>,
+    ) -> Result<(), Stall> {
+        let (steps, armed) = (&self.schedule.steps, RefCell::new(Armed::new(&self.schedule.steps)));
+        let heard = |sign: Sign<'_>, source, at| {
+            if let (Sign::Line(line), Some(overhear)) = (sign, &overhear) {
+                overhear(line, source, at);
+            }
+            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source, faults));
+            if let Some(index) = fired.filter(|_| !self.curfew.left().is_zero()) {
+                self.cue(index, Start::AfterEvent { source, at });
+            }
+        };
+        let hears_syncs = steps.iter().any(|step| matches!(step.event(), Some(Event::Sync(_))));
+        let listens = overhear.is_some() || self.schedule.has_triggers();
+        tokio::select! {
+            biased;
+            never = triggers::listen(&self.cluster.nodes, hears_syncs, heard), if listens => match never {},
+            conducted = self.conduct(&armed, evidence) => conducted,
+        }
+    }
+
+    fn cue(&self, index: usize, start: Start) {
+        let opens_episode = match &start {
+            Start::Now { planned, actual, .. } => planned.is_empty() && actual.is_empty(),
+            Start::AfterEvent { .. } => self.board.read(|faults| faults.0.is_empty()),
+        };
+        let source = if let Start::AfterEvent { source, .. } = start { Some(source) } else { None };
+        self.board.add(index, matches!(self.schedule.steps[index].action, Action::Custom(_)), source);
+        // The send cannot fail, because the player receives until the conductor is dropped.
+        let _ = self.cues.send(Cue { index, opens_episode, start });
+    }
+
+    /// Goes through the turns of the schedule. A stall can occur only while no fault is on the board.
+    async fn conduct(&self, armed: &RefCell<Armed<'_>>, evidence: &RefCell<Evidence<'_>>) -> Result<(), Stall> {
+        let Self { schedule, board, recovery, .. } = self;
+        // Without overlaps, a fault times itself, and the board is empty again when it is healed.
+        let (mut during, has_overlaps) = (BTreeSet::new(), schedule.has_overlaps());
+        for (wait, turn) in timeline::turns(schedule) {
+            let is_late = self.curfew.left().is_zero();
+            match turn {
+                _ if is_late && during.is_empty() => break,
+                Turn::Arm(_) if wait.is_zero() => {}
+                _ if during.is_empty() => drop(self.recover(wait, recovery.operations).await?),
+                _ if has_overlaps => io_thread::sleep(wait).await,
+                _ => {}
+            }
+            match turn {
+                Turn::End(index) => {
+                    during.remove(&index);
+                    board.change(index, |entry| entry.is_released = true);
+                }
+                _ if is_late => {}
+                Turn::Arm(index) => armed.borrow_mut().arm(index),
+                Turn::Begin(index) => {
+                    self.begin(index, &during).await?;
+                    during.insert(index);
+                }
+            }
+        }
+        let healed =
+            self.recover(schedule.rest, if recovery.operations == 0 { PROGRESS } else { recovery.operations }).await?;
+        armed.borrow_mut().disarm();
+        let last_faults = evidence.borrow().episode();
+        if let Some(faults) = last_faults {
+            recovery.doubt_silent_clients(healed, &faults).await;
+        }
+        Ok(())
+    }
+
+    /// Waits for `time` without a fault, and for so many successful operations. Begins again if a trigger fires
+    /// meanwhile. Returns when the last fault was healed.
+    async fn recover(&self, time: Duration, operations: usize) -> Result<Instant, Stall> {
+        loop {
+            self.board.until_empty().await;
+            let healed = Instant::now();
+            if let Some(progress) = self.board.while_empty(self.recovery.progress(time, operations)).await {
+                return progress.map(|()| healed);
+            }
+        }
+    }
+
+    /// Begins a fault during the faults `during`.
+    async fn begin(&self, index: usize, during: &BTreeSet<usize>) -> Result<(), Stall> {
+        let (board, step) = (self.board, &self.schedule.steps[index]);
+        let is_custom = matches!(step.action, Action::Custom(_));
+        let settled = board.until(|faults| faults.lingering(during).all(|entry| entry.is_overdue));
+        io_thread::within(self.patience(SETTLING), settled).await;
+        board.change_all(|index, entry| entry.is_overdue = !during.contains(&index));
+        let mut aiming = pin!(async {
+            loop {
+                board.until(|faults| faults.admit(during, is_custom)).await;
+                let aimed = self.aim(step).await;
+                // A trigger may have fired a custom fault meanwhile.
+                if !is_custom || board.read(|faults| faults.admit(during, is_custom)) {
+                    return aimed;
+                }
+            }
+        });
+        let aimed = match io_thread::within(self.patience(EXTENSION), &mut aiming).await {
+            Some(aimed) => aimed,
+            None => (board.change_all(|_, entry| entry.is_released = true), aiming.await).1,
+        };
+        self.cue(index, Start::Now { aimed: aimed?, planned: during.clone(), actual: board.read(|it| it.in_effect()) });
+        let limit = if is_custom && !during.is_empty() { self.patience(SETTLING) } else { Deadline::at(None) };
+        let begun = board.until(|it| it.0.get(&index).is_none_or(|entry| entry.stage > Stage::Beginning));
+        io_thread::within(limit, begun).await;
+        Ok(())
+    }
+
+    async fn aim(&self, step: &Step) -> Result<Aimed, Stall> {
+        let nodes = &self.cluster.nodes;
+        Ok(match &step.target {
+            Target::Ranks(ranks) => {
+                let holders = self.roles.holders("", &step.holders).await;
+                let recast = roles::recast(ranks, nodes.len(), &step.holders, &ranks_of(self.cluster, &holders));
+                // The new holder of a role may lack what the fault needs, such as a disk.
+                let is_possible =
+                    self.cluster.check(&Step { target: Target::Ranks(recast.clone()), ..step.clone() }).is_ok();
+                let ranks = if is_possible { &recast } else { ranks };
+                Aimed { hit: ranks.iter().map(|rank| nodes[*rank].clone()).collect(), holders }
+            }
+            Target::Role(role) => {
+                let holder = self.roles.holder(role, self.board, self.recovery.limit).await;
+                let node = holder.map_err(|last_attempt| Stall::of_role(role, last_attempt))?;
+                let holders = [vec![(role.clone(), node.clone())], self.roles.holders(role, &[]).await].concat();
+                Aimed { hit: vec![node], holders }
+            }
+            Target::All | Target::Source => Aimed { hit: nodes.clone(), holders: Vec::new() },
+        })
+    }
+
+    fn patience(&self, limit: Duration) -> Deadline {
+        Deadline::after(limit.min(self.recovery.limit))
+    }
+}
+
+/// Returns the holders that are among the nodes of the nemesis.
+fn ranks_of(cluster: &Cluster, holders: &[(String, Peer)]) -> Vec<Holder> {
+    holders
+        .iter()
+        .filter_map(|(role, node)| Some(Holder { role: role.clone(), rank: cluster.rank_of(node)? }))
+        .collect()
+}
+
+impl Aimed {
+    /// Returns the step that repeats this fault, with the same roles among its nodes.
+    pub(super) fn played(&self, step: &Step, cluster: &Cluster) -> Step {
+        if step.trigger.is_some() || !matches!(step.target, Target::Ranks(_)) {
+            return step.clone();
+        }
+        let mut ranks: Vec<usize> = self.hit.iter().filter_map(|node| cluster.rank_of(node)).collect();
+        if step.action != Action::Ring {
+            ranks.sort_unstable();
+        }
+        Step { target: Target::Ranks(ranks), holders: ranks_of(cluster, &self.holders), ..step.clone() }
+    }
+
+    /// Returns the roles of the nodes that the fault hits.
+    pub(super) fn roles(&self) -> impl Iterator<Item = &(String, Peer)> {
+        self.holders.iter().filter(|(_, holder)| self.hit.iter().any(|node| node.handle.is(&holder.handle)))
+    }
+
+    /// Names the roles that the fault hits, and its event on the node `source`.
+    pub(super) fn remark(&self, step: &Step, source: Option<&Peer>) -> String {
+        let roles = self.roles().map(|(role, node)| match self.hit.len() {
+            1 => role.clone(),
+            _ => format!("{} is {role}", node.handle.id().shown()),
+        });
+        let event = step.event().zip(source).map(|(event, source)| {
+            let verb = if matches!(event, Event::Line(_)) { "printed " } else { "" };
+            let who = if step.target == Target::Source { "it" } else { source.handle.id().shown() };
+            format!("after {who} {verb}{event}")
+        });
+        roles.chain(event).collect::<Vec<_>>().join(", ")
+    }
+}

@@ -1,0 +1,174 @@
+//! Varies the faults of a test for one round of a campaign.
+//!
+//! A round leaves some faults out and repeats others, because a bug that needs many faults of one kind is rare in an
+//! even mix (Groce et al., "Swarm Testing", 2012). It must not blame a system for what its test never asked of it. So it
+//! keeps to the kinds, the targets and the ranges of time that the test has set, and it lets a fault overlap others only
+//! if that destroys nothing that the test's own faults spare.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::dice::Dice;
+use super::fault::{Aim, Fault};
+use super::guide::Guide;
+use super::menu::{GAPS, LASTING, Menu};
+use super::schedule::{Action, Target};
+
+/// What a round chooses from where the test has left the default: from an instant restart to a long outage.
+const LASTINGS: [Range<Duration>; 4] = [millis(0, 300), LASTING, LASTING, millis(2000, 4000)];
+const SHORT_GAPS: Range<Duration> = millis(0, 200);
+const DELAYS: [Range<Duration>; 4] = [millis(0, 0), millis(0, 10), millis(0, 50), millis(0, 300)];
+
+const fn millis(from: u64, to: u64) -> Range<Duration> {
+    Duration::from_millis(from)..Duration::from_millis(to)
+}
+
+/// Returns the menu of one round. Without a guide, the seed alone decides it.
+pub(super) fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
+    let mut round = Round { menu, dice: Dice::new(!seed), guide };
+    let mut lanes: Vec<Vec<Fault>> = menu.lanes.iter().map(|lane| round.mix(lane)).collect();
+    let listed: Vec<&Fault> = menu.lanes.iter().flatten().collect();
+    let spares: Vec<&Fault> = listed.iter().copied().filter(|it| it.event.is_none() && menu.may_overlap(it)).collect();
+    // The functions of a custom fault may need a healthy cluster.
+    if !spares.is_empty() && lanes.iter().flatten().all(|fault| fault.custom.is_none()) {
+        if round.dice.happens(0.5) {
+            lanes.push(round.mix(&spares.iter().copied().cloned().collect::<Vec<_>>()));
+        }
+        let count = round.dice.below(3);
+        lanes.push((0..count).filter_map(|_| round.trigger(&spares)).collect());
+    }
+    let may_hurry = menu.gaps.is_none() && listed.iter().all(|fault| menu.may_overlap(fault));
+    let gaps = if may_hurry && round.dice.happens(0.5) {
+        SHORT_GAPS
+    } else {
+        round.part_of(menu.gaps.as_ref().unwrap_or(&GAPS))
+    };
+    Menu { lanes, gaps: Some(gaps), ..menu.clone() }
+}
+
+struct Round<'a> {
+    menu: &'a Menu,
+    dice: Dice,
+    guide: Option<&'a mut Guide>,
+}
+
+impl Round<'_> {
+    /// Returns some of these faults, each once or twice. At least one of them needs no event, if there is such a fault.
+    fn mix(&mut self, faults: &[Fault]) -> Vec<Fault> {
+        let best = faults.iter().map(|fault| self.weight(fault)).fold(0.0, f64::max);
+        let mut timed: Vec<&Fault> = faults.iter().filter(|fault| fault.event.is_none()).collect();
+        let mut mix = Vec::from_iter((!timed.is_empty()).then(|| self.dice.take(&mut timed)));
+        for fault in faults {
+            let chance = if fault.event.is_some() { 0.8 } else { 0.5 * self.weight(fault) / best };
+            mix.extend(self.dice.happens(chance).then_some(fault));
+        }
+        mix.into_iter().map(|fault| self.timed(fault)).collect()
+    }
+
+    fn weight(&self, fault: &Fault) -> f64 {
+        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&fault.action))
+    }
+
+    /// Chooses for how long the fault lasts in this round.
+    fn timed(&mut self, fault: &Fault) -> Fault {
+        let lasting = match fault.lasting.as_ref().or(self.menu.lasting.as_ref()) {
+            Some(range) => self.part_of(range),
+            None if fault.custom.is_some() => self.part_of(&LASTING),
+            None => self.dice.take(&mut LASTINGS.to_vec()),
+        };
+        fault.clone().lasting(lasting)
+    }
+
+    /// Returns the range, its first third or its last third.
+    fn part_of(&mut self, Range { start, end }: &Range<Duration>) -> Range<Duration> {
+        let third = Duration::from_millis(end.saturating_sub(*start).as_millis() as u64 / 3);
+        self.dice.take(&mut vec![*start..*end, *start..*start + third, *end - third..*end])
+    }
+
+    /// Returns one of `faults` on an event that the guide has learned.
+    fn trigger(&mut self, faults: &[&Fault]) -> Option<Fault> {
+        let event = self.guide.as_mut()?.event(&mut self.dice)?;
+        let weights: Vec<f64> = faults.iter().map(|fault| self.weight(fault)).collect();
+        let fault = faults[self.dice.weighted(weights.into_iter())?];
+        let aim = if matches!(fault.aim, Aim::Preferably(_)) { Aim::Usual } else { fault.aim.clone() };
+        Some(Fault { event: Some(event), delay: Some(self.dice.take(&mut DELAYS.to_vec())), aim, ..self.timed(fault) })
+    }
+}
+
+impl Menu {
+    /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
+    fn may_overlap(&self, fault: &Fault) -> bool {
+        let hits_all = |other: &&Fault| match other.aim {
+            Aim::Fixed(Target::All) => true,
+            Aim::Any(count) => count == self.nodes,
+            _ => self.nodes == 1,
+        };
+        let mut of_all = self.lanes.iter().flatten().filter(hits_all);
+        match fault.action {
+            Action::Damage { .. } | Action::Custom(_) => false,
+            Action::Kill => of_all.any(|other| matches!(other.action, Action::Kill | Action::PowerOff)),
+            Action::PowerOff => {
+                of_all.any(|other| other.action == Action::PowerOff && (other.is_torn || !fault.is_torn))
+            }
+            _ => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::nemesis::schedule::{Schedule, Step};
+
+    fn rounds(faults: &[Fault], times: Option<Range<Duration>>) -> impl Iterator<Item = Schedule> {
+        let menu = Menu { lanes: vec![faults.to_vec()], lasting: times.clone(), gaps: times, nodes: 3 };
+        (0..200).map(move |seed| varied(&menu, seed, None).draw(seed, Duration::from_secs(20), |_| Ok(())).unwrap().0)
+    }
+
+    fn overlap(schedule: &Schedule, actions: [Action; 2]) -> bool {
+        let is_during = |one: &Step, other: &Step| !std::ptr::eq(one, other) && (one.at..one.end()).contains(&other.at);
+        let of = |index: usize| schedule.steps.iter().filter(|step| step.action == actions[index]).collect::<Vec<_>>();
+        of(0).iter().any(|one| of(1).iter().any(|other| is_during(one, other)))
+    }
+
+    /// If this test fails, fix the code instead of updating the expected schedule.
+    #[test]
+    fn a_seed_gives_the_same_round_in_every_release() {
+        let round = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None).nth(7).unwrap();
+        assert_eq!(Schedule { steps: round.steps[..4].to_vec(), ..round }.to_string(), "");
+    }
+
+    #[test]
+    fn rounds_differ_in_their_mix_and_timing() {
+        let rounds: Vec<_> = rounds(&[Fault::kill(), Fault::pause(), Fault::partition()], None).collect();
+        let mixes: BTreeSet<BTreeSet<_>> = rounds.iter().map(|it| it.steps.iter().map(Step::fault).collect()).collect();
+        assert_eq!(mixes.len(), 7, "{mixes:?}");
+        assert!(rounds.iter().any(Schedule::has_overlaps) && !rounds.iter().all(Schedule::has_overlaps));
+        assert!(rounds.iter().any(|round| round.steps.iter().all(|step| step.lasting < LASTING.start)));
+    }
+
+    #[test]
+    fn kills_overlap_only_if_the_test_takes_all_nodes_down() {
+        let kills = |faults: &[Fault]| rounds(faults, None).any(|it| overlap(&it, [Action::Kill, Action::Kill]));
+        assert!(!kills(&[Fault::kill(), Fault::pause().of_all()]));
+        assert!(kills(&[Fault::kill(), Fault::power_off().of_all()]));
+        let losses = [Action::PowerOff, Action::PowerOff];
+        assert!(!rounds(&[Fault::power_off(), Fault::kill().of_all()], None).any(|it| overlap(&it, losses.clone())));
+    }
+
+    #[test]
+    fn a_round_keeps_to_what_the_test_has_set() {
+        let (times, leave) = (millis(400, 700), Fault::custom("leave", async |_| Ok(()), async |_| Ok(())));
+        for round in rounds(&[leave, Fault::pause().of("spare")], Some(times.clone())) {
+            let has_custom = round.steps.iter().any(|step| step.action != Action::Pause);
+            assert!(!(has_custom && round.has_overlaps()), "{round}");
+            assert!(round.steps.iter().all(|step| times.contains(&step.lasting)) && times.contains(&round.steps[0].at));
+            assert!(
+                round.steps.iter().all(|step| ["custom leave", "pause spare"].contains(&&*step.fault())),
+                "{round}"
+            );
+        }
+    }
+}

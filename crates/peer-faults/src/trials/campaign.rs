@@ -1,0 +1,232 @@
+//! Runs a test in rounds until the time of its campaign is over.
+//!
+//! Only the test's body shows whether it has a nemesis. So the first round begins as any attempt does, and the other
+//! rounds join it as soon as its nemesis has drawn a schedule.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
+use peer_harness::event::Note;
+use peer_harness::outcome::AttemptOutcome;
+use peer_harness::run::nemesis::{Campaigning, Ended};
+use peer_report::campaign::{Campaign, Shrunk, State};
+use peer_report::problem::Problem;
+use peer_report::verdict::{ShouldPanic, TestVerdict};
+use peer_runtime::api::warning::{Policy, Warning};
+use peer_runtime::diag::caveat::Doubt;
+
+use super::evidence::add_replay;
+use super::rerun::{Ran, SHRUNK_FILE, Voice, discard};
+use super::tally::{Round, Tally};
+use crate::nemesis::{Guide, Hunt, SHRINK, Trial, shrink_limit};
+use crate::seed::{self, Drawing};
+
+pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
+    let attempting = &harness.attempting;
+    let is_guided = !setting::text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
+    // The harness reports an invalid `PEER_SEED`.
+    let seed = setting::seed().ok().flatten().unwrap_or_else(seed::fresh);
+    let summary =
+        Campaign { test: attempting.test.path(), seed, limit: harness.limit, is_guided, ..Campaign::default() };
+    let rounds = Rounds {
+        harness,
+        since: Instant::now(),
+        guide: is_guided.then(Arc::default),
+        fitness: Arc::default(),
+        begun: AtomicU32::new(1),
+        tally: Mutex::new(Tally::new(summary)),
+        last: Mutex::default(),
+        unfired: Mutex::default(),
+        turn: Mutex::default(),
+    };
+    if attempting.test.should_panic != ShouldPanic::No {
+        rounds.fitness.get_or_init(|| Err("it expects a panic"));
+    }
+    let ordinary = thread::scope(|threads| {
+        // If a thread cannot start, the campaign has fewer rounds at once.
+        let _ = thread::Builder::new().spawn_scoped(threads, || {
+            for _ in (1..harness.parallel).filter(|_| rounds.fitness.wait().is_ok()) {
+                let _ = thread::Builder::new().spawn_scoped(threads, || rounds.work());
+            }
+        });
+        let _no_nemesis = NoNemesis(&rounds.fitness);
+        let first = Ran::new(attempting, Trial { hunt: Some(rounds.hunt(true)), ..Trial::default() }, Voice::Loud);
+        let Some(Ok(())) = rounds.fitness.get() else { return Some(first) };
+        rounds.unfired.lock().0 = first.trial.plan.get().map(|plan| plan.schedule.triggers()).unwrap_or_default();
+        rounds.add(first, 1);
+        (harness.release)();
+        rounds.work();
+        None
+    });
+    let Some(first) = ordinary else { return Ended::Campaign(rounds.end()) };
+    if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
+        attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
+    }
+    Ended::Ordinary(Box::new(first.conclude(attempting)))
+}
+
+/// Ends the wait for a nemesis when it is dropped, even in a panic.
+struct NoNemesis<'a>(&'a OnceLock<Result<(), &'static str>>);
+
+impl Drop for NoNemesis<'_> {
+    fn drop(&mut self) {
+        self.0.get_or_init(|| Err("it has no nemesis"));
+    }
+}
+
+struct Rounds<'a> {
+    harness: &'a Campaigning<'a>,
+    since: Instant,
+    guide: Option<Arc<Mutex<Guide>>>,
+    fitness: Arc<OnceLock<Result<(), &'static str>>>,
+    begun: AtomicU32,
+    tally: Mutex<Tally>,
+    /// The round that stands for a campaign without findings.
+    last: Mutex<Option<Last>>,
+    /// The triggers that the test lists, and those that have fired.
+    unfired: Mutex<(BTreeSet<String>, BTreeSet<String>)>,
+    /// Held while a round waits for slots, so that each test waits with only one round.
+    turn: Mutex<()>,
+}
+
+struct Last {
+    outcome: AttemptOutcome,
+    verdict: TestVerdict,
+    policy: Policy,
+}
+
+impl Rounds<'_> {
+    fn hunt(&self, is_first: bool) -> Hunt {
+        Hunt { is_first, guide: self.guide.clone(), log: Mutex::default(), fitness: Arc::clone(&self.fitness) }
+    }
+
+    fn time_left(&self) -> Duration {
+        self.harness.limit.saturating_sub(self.since.elapsed())
+    }
+
+    fn is_over(&self) -> bool {
+        let has_skipped = self.last.lock().as_ref().is_some_and(|last| last.verdict.is_skip());
+        has_skipped || self.time_left().is_zero() || (self.harness.attempting.is_pointless)()
+    }
+
+    /// Runs one round after the other.
+    fn work(&self) {
+        loop {
+            let turn = self.turn.lock();
+            let Some(_slots) = (!self.is_over()).then(self.harness.acquire).flatten().filter(|_| !self.is_over())
+            else {
+                return;
+            };
+            drop(turn);
+            let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
+            let seed = Drawing::Varied.of_round(self.tally.lock().summary.seed, round);
+            let trial = Trial { round_seed: Some(seed), hunt: Some(self.hunt(false)), ..Trial::default() };
+            self.add(Ran::new(&self.harness.attempting, trial, Voice::Quiet), round);
+        }
+    }
+
+    /// Counts a round that has ended.
+    fn add(&self, mut ran: Ran, round: u32) {
+        let attempting = &self.harness.attempting;
+        for note in std::mem::take(&mut ran.notes) {
+            match &note {
+                Note::Caveat(text) | Note::Problem(text) if !self.tally.lock().warn(text) => {}
+                _ => attempting.note(note),
+            }
+        }
+        if ran.verdict == TestVerdict::Interrupted {
+            return self.stand_in(ran);
+        }
+        let (injected, log) = (ran.trial.effective(), ran.trial.hunt.as_ref().map(|hunt| &hunt.log));
+        if let Some((guide, log)) = self.guide.as_ref().zip(log) {
+            guide.lock().learn(std::mem::take(&mut log.lock()), &injected);
+        }
+        self.unfired.lock().1.extend(injected.iter().filter_map(|injection| injection.trigger()));
+        let faults = injected.iter().map(|injection| injection.circumstances()).collect();
+        self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed: ran.cause.is_some() });
+        if ran.cause.is_some() {
+            self.failed(ran, round, true)
+        } else {
+            self.stand_in(ran)
+        }
+        self.publish(State::Running);
+    }
+
+    /// Keeps the outcome of a round that is no finding, in case that it is the last.
+    fn stand_in(&self, ran: Ran) {
+        let mut last = self.last.lock();
+        if last.as_ref().is_some_and(|last| !last.verdict.is_ok()) {
+            return discard(ran.outcome, &self.harness.attempting);
+        }
+        *last = Some(Last { outcome: ran.outcome, verdict: ran.verdict, policy: ran.policy });
+    }
+
+    /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
+    fn failed(&self, mut ran: Ran, round: u32, may_shrink: bool) {
+        let (attempting, seed) = (&self.harness.attempting, ran.trial.seed.get().copied().or(ran.trial.round_seed));
+        let (mut tally, shrinking) = (self.tally.lock(), ran.shrinking());
+        let found =
+            ran.cause.as_ref().and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
+        let Some(index) = found else { return (drop(tally), discard(ran.outcome, attempting)).1 };
+        ran.file.into_iter().for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, false));
+        // The lock keeps the findings in the order of their results.
+        let headline = (self.harness.report)(ran.outcome, ran.verdict, Some(round));
+        attempting.note(Note::Campaign(format!("round {round} of the campaign has a new finding: {headline}")));
+        tally.summary.findings[index].headline = headline;
+        drop(tally);
+        self.publish(State::Running);
+        let limit = match shrink_limit() {
+            Ok(None) if setting::text("PEER_SHRINK").is_none() => SHRINK.min(self.harness.limit / 4),
+            limit => limit.ok().flatten().unwrap_or_default(),
+        };
+        let limit = limit.min(self.time_left());
+        let Some(shrinking) = shrinking.filter(|_| may_shrink && !limit.is_zero()) else { return };
+        let shrunk = shrinking.run(attempting, limit, &drop, &mut |other| self.failed(other, round, false));
+        attempting.note(Note::Campaign(format!("the finding of round {round}: {}", shrunk.summary())));
+        let shrunk = Shrunk { file: SHRUNK_FILE, summary: shrunk.summary(), schedule: shrunk.schedule.to_string() };
+        self.tally.lock().summary.findings[index].shrunk = Some(shrunk);
+    }
+
+    fn publish(&self, state: State) -> String {
+        let summary = &mut self.tally.lock().summary;
+        (summary.state, summary.took) = (state, self.since.elapsed());
+        self.harness.publish(summary.clone());
+        summary.line()
+    }
+
+    /// Reports the campaign's result, unless its findings are its results.
+    fn end(&self) -> TestVerdict {
+        let attempting = &self.harness.attempting;
+        let (last, is_whole) = (self.last.lock().take(), self.time_left().is_zero());
+        let (listed, fired) = std::mem::take(&mut *self.unfired.lock());
+        let policy = last.as_ref().map(|last| last.policy).unwrap_or_default();
+        let unfired = listed.difference(&fired).filter(|_| !policy.allows(Warning::Fault));
+        let lines: Vec<_> = unfired.map(|fault| Doubt::TriggerNotFired(fault.clone()).to_string()).collect();
+        lines.iter().for_each(|line| _ = self.tally.lock().warn(line));
+        let is_interrupted = last.as_ref().is_some_and(|last| last.verdict == TestVerdict::Interrupted);
+        let summary = self.publish(if is_whole && !is_interrupted { State::Over } else { State::Stopped });
+        let has_findings = !self.tally.lock().summary.findings.is_empty();
+        let Some(Last { mut outcome, mut verdict, .. }) = last else { return TestVerdict::Failed };
+        if has_findings {
+            discard(outcome, attempting);
+            return TestVerdict::Failed;
+        }
+        if verdict.is_ok() && policy.is_strict && !lines.is_empty() {
+            let hint = Warning::hint(&[Warning::Fault]);
+            outcome.attempt.problem = Some(Problem::Warned { lines, hint, locations: Vec::new() });
+            verdict = outcome.attempt.verdict();
+        } else if verdict.is_ok() {
+            lines.iter().for_each(|line| attempting.note(Note::Caveat(line.clone())));
+            let warnings = self.tally.lock().summary.warnings.iter().map(|(text, _)| text.clone()).collect();
+            (outcome.attempt.comments, outcome.attempt.took) = (warnings, self.since.elapsed());
+        }
+        outcome.attempt.comments.push(summary);
+        (self.harness.report)(outcome, verdict.clone(), None);
+        verdict
+    }
+}

@@ -1,0 +1,61 @@
+//! Adds the histories and the faults of a trial to the outcome of a failure.
+
+use std::time::Duration;
+
+use peer_harness::outcome::AttemptOutcome;
+use peer_harness::private::Test;
+use peer_harness::rerun;
+use peer_report::campaign::counted;
+use peer_report::facts::replay::Replay;
+use peer_report::problem::Problem;
+use peer_runtime::scope::Scope;
+
+use crate::histories;
+use crate::nemesis::{PLAYED_FILE, Plan, SCHEDULE_FILE, Schedule, Trial};
+
+/// Adds the histories and the fault schedule of `scope` to the outcome of a failed hook or plain test.
+pub(crate) fn add_evidence(outcome: &mut AttemptOutcome, scope: &Scope) {
+    if !outcome.attempt.is_skip() {
+        add_trial(outcome, &Trial::of(scope));
+    }
+}
+
+/// Also checks the histories that the test did not check before it failed. Returns the name of the file that repeats
+/// the faults best, if a nemesis has run.
+pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&'static str> {
+    let histories = trial.histories.lock().clone();
+    let is_interrupted = matches!(outcome.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Interrupted));
+    histories::add(outcome, &histories, !is_interrupted);
+    if let Some(seed) = trial.seed.get().filter(|seed| trial.plan.get().is_none_or(|plan| plan.seed != Some(**seed))) {
+        outcome.seed = Some(*seed);
+        outcome.attempt.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));
+    }
+    let Plan { schedule, seed, .. } = trial.plan.get()?;
+    outcome.seed = seed.or(outcome.seed);
+    let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
+    let (injected, planned) = (trial.injected.lock().len(), counted(schedule.steps.len(), "fault"));
+    outcome.attempt.comments.push(format!("the nemesis injected {injected} of {planned}{seed}"));
+    attach(outcome, SCHEDULE_FILE, schedule);
+    match trial.played(Duration::MAX)?.0 {
+        played if played.is_adaptive() => (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1,
+        _ => Some(SCHEDULE_FILE),
+    }
+}
+
+pub(super) fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
+    outcome.contents.attachments.push((file.to_owned(), schedule.to_string().as_bytes().into()));
+}
+
+/// Adds the command that replays `file` of the bundle.
+pub(super) fn add_replay(
+    outcome: &mut AttemptOutcome,
+    test: &Test,
+    trial: &Trial,
+    file: &'static str,
+    can_shrink: bool,
+) {
+    let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
+    let command = trial.seed.get().map(|seed| format!("PEER_SEED={seed} ")).unwrap_or_default() + &command;
+    // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.
+    outcome.attempt.bundle.replay.get_or_insert(Replay { variable: "PEER_NEMESIS", file, command, can_shrink });
+}

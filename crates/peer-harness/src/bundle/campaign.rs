@@ -1,0 +1,38 @@
+//! Writes the summary of a campaign, in a directory beside the bundles of its findings.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use peer_report::campaign::Campaign;
+use peer_report::page;
+
+use super::write::Bundle;
+
+const JSON: &str = "campaign.json";
+
+pub(crate) fn directory(test: &str) -> Result<PathBuf, String> {
+    Bundle::directory(&format!("campaign-{test}"), None)
+}
+
+/// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
+pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, String> {
+    let write = || {
+        for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.shrunk.as_ref().zip(it.bundle.as_ref())) {
+            let file = page.with_file_name(shrunk.file);
+            // The user may have removed the bundle.
+            if !file.exists() && page.exists() {
+                replace(&file, &shrunk.schedule)?;
+            }
+        }
+        replace(&directory.join(JSON), &campaign.json().line())?;
+        replace(&directory.join(page::FILE), &page::of_campaign(campaign))
+    };
+    write().map_err(|error| format!("cannot write the summary to `{}`: {error}", directory.display()))?;
+    Ok(directory.join(page::FILE))
+}
+
+/// A reader finds either the old text or the new one, even if this process is killed.
+fn replace(file: &Path, text: &str) -> io::Result<()> {
+    let new = file.with_extension("new");
+    fs::write(&new, text).and_then(|()| fs::rename(new, file))
+}

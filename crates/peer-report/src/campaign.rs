@@ -1,0 +1,168 @@
+//! The summary of a campaign, as data, as a line and as JSON. `docs/src/formats.md` documents the fields.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::json::object::Object;
+
+/// The rounds of one test so far.
+#[derive(Clone, Debug, Default)]
+pub struct Campaign {
+    pub test: String,
+    /// The seed from which those of the rounds are derived.
+    pub seed: u64,
+    pub is_guided: bool,
+    pub limit: Duration,
+    pub took: Duration,
+    pub state: State,
+    /// The rounds that have ended, and those of them that have failed.
+    pub rounds: usize,
+    pub failed: usize,
+    pub faults: usize,
+    pub operations: usize,
+    pub findings: Vec<Finding>,
+    /// The failures whose cause has no finding, because there are too many.
+    pub unlisted: usize,
+    pub meetings: Vec<Meeting>,
+    /// The first warning of each kind, and how many there were.
+    pub warnings: Vec<(String, usize)>,
+    /// The path of the summary's page, once it is written.
+    pub page: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum State {
+    #[default]
+    Running,
+    /// Its time is over.
+    Over,
+    /// It has ended early, for example after an interrupt.
+    Stopped,
+}
+
+/// The failures with one first cause.
+#[derive(Clone, Debug, Default)]
+pub struct Finding {
+    pub headline: String,
+    pub count: usize,
+    /// This field and those below it describe the first of the failures.
+    pub round: u32,
+    pub seed: u64,
+    /// The time since the start of the campaign.
+    pub after: Duration,
+    /// The page of its bundle.
+    pub bundle: Option<PathBuf>,
+    pub shrunk: Option<Shrunk>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Shrunk {
+    /// The name of its file in the bundle.
+    pub file: &'static str,
+    pub schedule: String,
+    /// How far the shrinker got, and how often the schedule failed.
+    pub summary: String,
+}
+
+/// The faults of one kind that hit nodes with the same roles, after the same event. `role` and `event` may be empty.
+#[derive(Clone, Debug, Default)]
+pub struct Meeting {
+    pub fault: String,
+    pub role: String,
+    pub event: String,
+    pub count: usize,
+    /// The rounds that had such a fault, and those of them that have failed.
+    pub rounds: usize,
+    pub failed: usize,
+}
+
+/// Writes a number with its noun: `1 fault`, `2 faults`.
+pub fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Writes a time in whole seconds: `45s`, `1h 30m`.
+pub(crate) fn clock(time: Duration) -> String {
+    let seconds = time.as_secs();
+    let parts = [(seconds / 3600, "h"), (seconds / 60 % 60, "m"), (seconds % 60, "s")];
+    let parts: Vec<_> =
+        parts.iter().filter(|(number, _)| *number > 0).map(|(number, unit)| format!("{number}{unit}")).collect();
+    if parts.is_empty() { "0s".to_owned() } else { parts.join(" ") }
+}
+
+impl Campaign {
+    /// Counts the rounds and the findings.
+    pub fn brief(&self) -> String {
+        let failed =
+            if self.failed > 0 { format!(" in {}", counted(self.failed, "failed round")) } else { String::new() };
+        format!("{}, {}{failed}", counted(self.rounds, "round"), counted(self.findings.len(), "finding"))
+    }
+
+    /// Describes the progress or the end in one line.
+    pub fn line(&self) -> String {
+        let (took, limit, brief) = (clock(self.took), clock(self.limit), self.brief());
+        let time = match self.state {
+            State::Running => return format!("the campaign has run for {took} of {limit}: {brief}"),
+            State::Over => format!("ended after {took}"),
+            State::Stopped => format!("stopped after {took} of {limit}"),
+        };
+        let (faults, operations) = (counted(self.faults, "fault"), counted(self.operations, "operation"));
+        format!("the campaign {time}: {brief}; {faults} beside {operations}; PEER_SEED={}", self.seed)
+    }
+
+    pub fn json(&self) -> Object<'_> {
+        let state = match self.state {
+            State::Running => "running",
+            State::Over => "over",
+            State::Stopped => "stopped",
+        };
+        let warnings =
+            self.warnings.iter().map(|(text, count)| Object::default().with("text", &**text).with("count", *count));
+        Object::event("campaign", state)
+            .with("version", 1_u32)
+            .with("name", &*self.test)
+            .with("seed", self.seed)
+            .with("guided", self.is_guided)
+            .with("limit", self.limit.as_secs_f64())
+            .with("exec_time", self.took.as_secs_f64())
+            .with("rounds", self.rounds)
+            .with("failed", self.failed)
+            .with("faults", self.faults)
+            .with("operations", self.operations)
+            .with_all("findings", self.findings.iter().map(Finding::json))
+            .with("unlisted", self.unlisted)
+            .with_all("meetings", self.meetings.iter().map(Meeting::json))
+            .with_all("warnings", warnings)
+    }
+}
+
+impl Finding {
+    /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI artifact.
+    pub(crate) fn directory(&self) -> Option<String> {
+        let name = self.bundle.as_deref().and_then(Path::parent).and_then(Path::file_name)?;
+        Some(format!("../{}", name.to_string_lossy()))
+    }
+
+    fn json(&self) -> Object<'_> {
+        Object::default()
+            .with("cause", &*self.headline)
+            .with("count", self.count)
+            .with("round", self.round)
+            .with("seed", self.seed)
+            .with("after", self.after.as_secs_f64())
+            .with_some("bundle", self.directory())
+            .with_some("shrunk", self.shrunk.as_ref().map(|shrunk| &*shrunk.schedule))
+    }
+}
+
+impl Meeting {
+    fn json(&self) -> Object<'_> {
+        Object::default()
+            .with("fault", &*self.fault)
+            .with_some("role", Some(&*self.role).filter(|role| !role.is_empty()))
+            .with_some("event", Some(&*self.event).filter(|event| !event.is_empty()))
+            .with("count", self.count)
+            .with("rounds", self.rounds)
+            .with("failed", self.failed)
+    }
+}

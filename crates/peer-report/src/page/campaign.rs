@@ -1,0 +1,94 @@
+//! The page of a campaign: its findings, its warnings, and which faults met which roles and events.
+
+use super::html::{FILE, STYLE, escaped};
+use crate::campaign::{Campaign, Finding, Meeting, State, clock, counted};
+
+pub fn of_campaign(campaign: &Campaign) -> String {
+    let (took, limit) = (clock(campaign.took), clock(campaign.limit));
+    let unlisted =
+        (campaign.unlisted > 0).then(|| format!("<p>{} had further causes.\n", counted(campaign.unlisted, "failure")));
+    let warnings = campaign
+        .warnings
+        .iter()
+        .map(|(text, count)| format!("<pre class=\"warning\">{count} × {}</pre>\n", escaped(text)));
+    let mut meetings: Vec<_> = campaign.meetings.iter().collect();
+    meetings.sort_by_key(|it| (&it.event, &it.fault, &it.role));
+    format!(
+        include_str!("campaign.html"),
+        test = escaped(&campaign.test),
+        style = STYLE,
+        class = if campaign.findings.is_empty() { "passed" } else { "failed" },
+        brief = campaign.brief(),
+        time = match campaign.state {
+            State::Running => format!("unfinished after {took} of {limit}"),
+            State::Over => took,
+            State::Stopped => format!("stopped after {took} of {limit}"),
+        },
+        totals = format!("{}, {}", counted(campaign.faults, "fault"), counted(campaign.operations, "operation")),
+        seed = campaign.seed,
+        findings = section("Findings", campaign.findings.iter().map(finding).chain(unlisted).collect()),
+        warnings = section("Warnings", warnings.collect()),
+        meetings = meetings.into_iter().map(meeting).collect::<String>(),
+    )
+}
+
+fn section(heading: &str, body: String) -> String {
+    if body.is_empty() { body } else { format!("<h2>{heading}</h2>\n{body}") }
+}
+
+fn finding(finding @ Finding { headline, count, round, after, shrunk, .. }: &Finding) -> String {
+    // The path needs no escaping: the names of bundles contain no characters that are special in a URL.
+    let link =
+        |file, text| finding.directory().map(|it| format!("<a href=\"{it}/{file}\">{text}</a>")).unwrap_or_default();
+    let shrunk = shrunk.as_ref().map_or_else(
+        || "<p class=\"dim\">not shrunk".to_owned(),
+        |it| {
+            format!(
+                "<p class=\"row\"><span>{}</span>{}<pre>{}</pre>",
+                it.summary,
+                link(it.file, it.file),
+                escaped(&it.schedule)
+            )
+        },
+    );
+    format!(
+        "<div class=\"card blamed finding\"><pre class=\"failed\">{}</pre>\
+        <p class=\"row\"><span>{}, first in round {round} after {}</span>{}{shrunk}</div>\n",
+        escaped(headline),
+        counted(*count, "failure"),
+        clock(*after),
+        link(FILE, "report"),
+    )
+}
+
+fn meeting(Meeting { fault, role, event, count, rounds, failed }: &Meeting) -> String {
+    let [fault, role, event] = [fault, role, event].map(|text| escaped(text));
+    let class = if *failed > 0 { "failed" } else { "dim" };
+    format!("<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td class=\"{class}\">{failed}\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::Shrunk;
+
+    #[test]
+    fn the_texts_of_a_test_stay_text() {
+        let text = || "<script>".to_owned();
+        let shrunk = Some(Shrunk { file: "shrunk.txt", schedule: text(), summary: String::new() });
+        let page = of_campaign(&Campaign {
+            test: text(),
+            findings: vec![Finding {
+                headline: text(),
+                shrunk,
+                bundle: Some("/run/a-2/index.html".into()),
+                ..Finding::default()
+            }],
+            meetings: vec![Meeting { fault: text(), role: text(), event: text(), ..Meeting::default() }],
+            warnings: vec![(text(), 1)],
+            ..Campaign::default()
+        });
+        assert_eq!((page.matches("<script>").count(), page.matches("&lt;script>").count()), (0, 8));
+        assert!(page.contains("href=\"../a-2/index.html\"") && page.contains("href=\"../a-2/shrunk.txt\""));
+    }
+}

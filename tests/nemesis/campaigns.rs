@@ -1,0 +1,78 @@
+//! Campaigns under `peer::main!()` and libtest. `tests/programs/nextest.rs` has the third runner.
+
+use std::process::Command;
+
+use peer::prelude::*;
+use serde_json::{Value, json};
+use support::campaigns::{an_interrupt_leaves_the_summary, summary};
+use support::dumps::{bundles, dumping, remove_kept};
+use support::runs::start;
+use support::suite::suite;
+use support::{Folder, run, says, until};
+
+const BOTH: [&str; 2] = ["suite_network", "suite_network_stock"];
+
+/// A campaign with a budget of its own.
+fn campaign(runner: &str, time: &str, folder: &Folder) -> Command {
+    let mut command = dumping(suite(runner, &["--ignored"]), folder);
+    command.envs([("PEER_CAMPAIGN", time), ("PEER_JOBS", "4"), ("RUST_TEST_THREADS", "4")]);
+    command.env("XDG_RUNTIME_DIR", folder.path(""));
+    command
+}
+
+#[peer_test(weight = 4, timetrap = "off")]
+async fn rounds_run_side_by_side_and_each_cause_keeps_one_bundle() {
+    for runner in BOTH {
+        let folder = Folder::new();
+        let ran = run(campaign(runner, "1h", &folder).arg("two_causes").env("PEER_SHRINK", "off")).failed();
+        ran.says(&["2 findings in 3 failed rounds", " of a campaign", "its summary: "]);
+        let (_, summary) = summary(&folder).unwrap();
+        let count = |cause| {
+            let has_cause = |finding: &&Value| finding["cause"].as_str().unwrap().contains(cause);
+            summary["findings"].as_array().unwrap().iter().find(has_cause).map(|finding| finding["count"].clone())
+        };
+        assert_eq!([count("the log has a gap"), count("two leaders")], [Some(json!(2)), Some(json!(1))], "{summary}");
+        let met = summary["meetings"].as_array().unwrap();
+        assert!(met.iter().any(|it| it["fault"] == "kill" && it["role"] == "leader"), "{summary}");
+        for (_, bundle) in bundles::<2>(&folder) {
+            remove_kept(&bundle);
+        }
+    }
+}
+
+#[peer_test(weight = 2, timetrap = "off")]
+async fn an_interrupted_campaign_leaves_its_summary() {
+    for runner in BOTH {
+        let mut command = Command::new("env");
+        support::without_harness(&mut command)
+            .arg("--default-signal=INT")
+            .arg(support::suite::executable(runner))
+            .arg("--ignored");
+        an_interrupt_leaves_the_summary(command);
+    }
+}
+
+#[peer_test(weight = 4, timetrap = "off")]
+async fn a_campaign_ends_with_its_time_and_other_tests_run_as_usual() {
+    let folder = Folder::new();
+    let tests = ["recovers", "fixed", "without_a_nemesis", "--format=json"];
+    let ran = run(campaign("suite_network", "1ms", &folder).args(tests).env("PEER_SEED", "7")).passed();
+    ran.says(&["`campaign::fixed`: PEER_CAMPAIGN runs this test only once, because it plays a fixed schedule"]);
+    let events: Vec<Value> = ran.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let (_, summary) = summary(&folder).unwrap();
+    assert!(events.iter().filter(|event| event["type"] == "campaign").eq([&summary]));
+    assert_eq!(json!([summary["event"], summary["rounds"], summary["seed"]]), json!(["over", 1, 7]));
+    assert_eq!(events.last().unwrap()["passed"], 4);
+}
+
+#[peer_test(weight = 4, timetrap = "off")]
+async fn a_campaign_learns_a_trigger_from_the_log() {
+    let folder = Folder::new();
+    let run = start(campaign("suite_network", "1h", &folder), &["recovers"], None);
+    let has_learned = |summary: &Value| {
+        summary["meetings"].as_array().unwrap().iter().any(|it| it["event"] == "\"entries of the log\"")
+    };
+    until("a trigger", async || summary(&folder).is_some_and(|(_, summary)| has_learned(&summary))).await;
+    run.terminate();
+    says(run.ended().stderr, &["the campaign stopped after", "0 findings"]);
+}

@@ -1,0 +1,64 @@
+//! The roles that faults record, and those that they aim at without being asked to.
+
+use std::future::{pending, ready};
+
+use peer::nemesis::Nemesis;
+use peer::prelude::*;
+use support::dumps::{bundles, dumping, text};
+use support::{Folder, driven, run, says, variable};
+
+use crate::faults::playing;
+
+/// Fails if the leader is killed. `LEADER` is its rank.
+#[peer_test(nodes = 3)]
+#[ignore = "other tests run it"]
+async fn needs_its_leader(nodes: Nodes) -> peer::Result {
+    let leader = &nodes[variable("LEADER").parse::<usize>()?];
+    let (before, brief) = (leader.os_pid(), Duration::from_millis(1)..Duration::from_millis(2));
+    let nemesis = Nemesis::new(&nodes).role("leader", || ready(Some(leader))).lasting(brief.clone()).gaps(brief);
+    nemesis.run(Duration::ZERO, pending()).await?;
+    assert_eq!(leader.os_pid(), before, "the leader was restarted");
+    Ok(())
+}
+
+#[peer_test(weight = 3)]
+async fn a_replay_hits_the_role_that_the_fault_happened_to_hit() -> peer::Result {
+    let (folder, blind) = (Folder::new(), priv_dir()?.join("blind.txt"));
+    std::fs::write(&blind, "peer schedule 1\npause 0,2 for 1ms\nkill 2 for 1ms\nend")?;
+    let ran =
+        run(dumping(driven!("needs_its_leader"), &folder).env("LEADER", "2").env("PEER_NEMESIS", &blind)).failed();
+    ran.says(&["nodes[0], nodes[2]: pause (nodes[2] is leader)", "nodes[2]: kill (leader)", "played.txt"]);
+    let [(bundle, _)] = bundles(&folder);
+    says(text(bundle.join("played.txt")), &["kill 2 for 1ms where leader is 2"]);
+    let replay = |file| run(dumping(driven!("needs_its_leader"), &folder).env("LEADER", "1").env("PEER_NEMESIS", file));
+    replay(&blind).passed();
+    replay(&bundle).failed().says(&["nodes[0], nodes[1]: pause (nodes[1] is leader)", "nodes[1]: kill (leader)"]);
+    Ok(())
+}
+
+#[peer_test(weight = 3)]
+async fn only_a_new_seed_draws_default_faults_on_roles() {
+    let drawn = |seed| {
+        let folder = Folder::new();
+        let mut test = dumping(driven!("needs_its_leader"), &folder);
+        run(test.env("LEADER", "2").env("PEER_SEED", seed)).failed();
+        let [(bundle, _)] = bundles(&folder);
+        text(bundle.join("schedule.txt"))
+    };
+    // A seed gives the same schedule in every release.
+    assert_eq!(drawn("7"), "");
+    assert_eq!(drawn("2000000000000007"), "");
+    says(drawn(""), &["where leader is"]);
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_fault_keeps_its_ranks_if_their_role_is_vacant_or_its_lookup_hangs(nodes: Nodes) -> peer::Result {
+    let before: Vec<_> = nodes.iter().map(Peer::os_pid).collect();
+    playing(&nodes, "kill 1 for 1ms where leader is 1")
+        .role("leader", || ready(None::<Peer>))
+        .role("spare", pending::<Option<Peer>>)
+        .run(Duration::ZERO, pending())
+        .await?;
+    assert!(nodes[0].os_pid() == before[0] && nodes[1].os_pid() != before[1]);
+    Ok(())
+}

@@ -1,0 +1,102 @@
+//! Faults that wait for a line of a node. `tests/disks/nemesis.rs` has those that wait for a sync.
+
+use std::future::{pending, ready};
+
+use peer::nemesis::{Fault, Nemesis};
+use peer::prelude::*;
+use support::dumps::{bundles, dumping, text};
+use support::{Folder, driven, run, says, until};
+
+use crate::faults::{idle, playing, server};
+
+/// Three nodes that print their input.
+async fn echoes() -> peer::Result<Vec<Peer>> {
+    let echo = || ct_peer!({ program: "cat", input: Input::Fed });
+    Ok(vec![echo().await?, echo().await?, echo().await?])
+}
+
+fn is_down(node: &Peer) -> bool {
+    matches!(node.state(), PeerState::Down(_))
+}
+
+/// Makes a node print the line, until `victim` is down. The trigger may not be armed at first.
+async fn provoke(node: &Peer, line: &str, victim: &Peer) {
+    until("the fault", async || (node.input(format!("{line}\n")), is_down(victim)).1).await;
+}
+
+#[peer_test(weight = 3, strict)]
+async fn a_trigger_hits_the_node_that_has_printed_its_text() -> peer::Result {
+    let nodes = echoes().await?;
+    nodes[0].input("Won election before the run\n")?;
+    nodes[0].wait_for_line("Won").await?;
+    let hour = Duration::from_secs(3600);
+    let workload = async {
+        nodes[2].input("won election\n")?;
+        provoke(&nodes[1], "n1 \x1b[1mWon\x1b[0m election in term 7", &nodes[1]).await;
+        assert!(!is_down(&nodes[0]) && !is_down(&nodes[2]));
+        Ok(())
+    };
+    Nemesis::new(&nodes).faults([Fault::kill().when("Won election")]).lasting(hour..hour).run(hour, workload).await?;
+    assert!(!is_down(&nodes[1]));
+    Ok(())
+}
+
+#[peer_test(weight = 3, strict)]
+async fn a_trigger_can_aim_elsewhere_and_fire_during_another_fault() -> peer::Result {
+    let nodes = echoes().await?;
+    let workload = async {
+        provoke(&nodes[0], "Voting", &nodes[2]).await;
+        assert!(!is_down(&nodes[0]) && !is_down(&nodes[1]));
+        Ok(())
+    };
+    let lines = "start custom long 0 for 1h\nkill leader for 1h when Voting after 1ms";
+    playing(&nodes, lines)
+        .faults([idle("long")])
+        .role("leader", || ready(nodes.last()))
+        .run(Duration::ZERO, workload)
+        .await
+}
+
+/// Fails if the node is killed right after it has restarted.
+#[peer_test]
+#[ignore = "other tests run it"]
+async fn fragile_after_a_restart() -> peer::Result {
+    let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
+    let lines = "pause it for 1ms when never\npause 0 for 1ms\nkill it for 1ms when \"boot 2\"\nkill 0 for 1ms\npause 0 for 1ms";
+    playing(&nodes, lines).run(Duration::ZERO, pending()).await?;
+    assert!(text(nodes[0].priv_dir()?.join("boots")).len() < 3, "it was killed twice");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_triggered_fault_is_recorded_replayed_and_shrunk() {
+    let folder = Folder::new();
+    let ran = run(dumping(driven!("fragile_after_a_restart"), &folder).env("PEER_SHRINK", "10m")).failed();
+    ran.says(&["kill (after it printed \"boot 2\")", "injected 4 of 5 faults", "which failed 10 of 10 runs"]);
+    let [(bundle, _)] = bundles(&folder);
+    assert!(!text(bundle.join("played.txt")).contains("never"));
+    let shrunk = "peer schedule 4\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
+    assert_eq!(text(bundle.join("shrunk.txt")), shrunk);
+    let mut replay = dumping(driven!("fragile_after_a_restart"), &folder);
+    run(replay.env("PEER_NEMESIS", bundle.join("shrunk.txt"))).failed().says(&["it was killed twice"]);
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "other tests run it"]
+async fn waits_in_vain(nodes: Nodes) -> peer::Result {
+    Nemesis::new(&nodes).faults([Fault::kill().when("compacting")]).run(Duration::from_millis(1), pending()).await
+}
+
+#[peer_test]
+async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
+    let warning = "the trigger `kill when \"compacting\"` of the nemesis never fired";
+    for campaign in ["", "100ms"] {
+        let test = |strict| {
+            run(dumping(driven!("waits_in_vain"), &Folder::new())
+                .envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
+        };
+        let printed = test("off").passed().stderr;
+        assert_eq!(printed.matches(warning).count(), 1, "{printed}");
+        says(test("on").failed().stdout, &[warning]);
+    }
+}

@@ -1,0 +1,37 @@
+//! Runs the campaigns of `tests/suites/network/campaign.rs`, and reads their summaries.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::dumps::{below, bundles, dumping, text};
+use crate::process::{Folder, says};
+use crate::runs::start;
+
+/// The directory and the content of the only summary so far.
+pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {
+    let files = if folder.path("dumps").exists() { below(&folder.path("dumps")) } else { Vec::new() };
+    let file = files.into_iter().find(|file| file.ends_with("campaign.json"))?;
+    Some((file.parent()?.to_owned(), serde_json::from_str(&text(file)).unwrap()))
+}
+
+/// Interrupts a campaign after it has shrunk its finding, and checks what it leaves. `runner` must run ignored tests.
+pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
+    let folder = Folder::new();
+    runner.env("PEER_CAMPAIGN", "1 h").env("XDG_RUNTIME_DIR", folder.path("")).env("PEER_JOBS", "2");
+    let mut run = start(dumping(runner, &folder), &["campaign::forgetful"], None);
+    run.says("shrunk to 1 fault, which failed 10 of 10 runs");
+    run.interrupt();
+    let ran = run.ended();
+    assert_ne!(ran.code, Some(0));
+    ran.says(&["has a new finding: ", "the data is lost", "the campaign stopped after", "of 1h: "]);
+    let ((directory, summary), [(bundle, _)]) = (summary(&folder).unwrap(), bundles(&folder));
+    let (finding, shrunk) = (&summary["findings"][0], text(bundle.join("shrunk.txt")));
+    assert_eq!((summary["event"].as_str(), finding["shrunk"].as_str()), (Some("stopped"), Some(&*shrunk)));
+    assert_eq!(
+        directory.join(finding["bundle"].as_str().unwrap()).canonicalize().unwrap(),
+        bundle.canonicalize().unwrap()
+    );
+    says(text(directory.join("index.html")), &["the data is lost", "stopped after", &shrunk]);
+}
