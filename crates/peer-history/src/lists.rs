@@ -49,9 +49,9 @@ const BYTES: usize = 400;
 /// # }
 /// ```
 ///
-/// [`Isolation`] lists the anomalies that the check finds. End the test with `History::finally`. Below strict
-/// serializability, an append that the server has lost looks like one that no transaction happened to read. Under
-/// snapshot isolation, only a read reveals a conflict between two appends whose transactions did not read the key.
+/// [`Isolation`] lists the anomalies that the check finds. End the test with `History::finally`. At a level
+/// without real-time order, an append that the server has lost looks like one that no transaction happened to read. At
+/// both snapshot levels, only a read reveals a conflict between two appends whose transactions did not read the key.
 ///
 /// The check needs no search, so its time and memory grow in proportion to the history.
 #[derive(Debug)]

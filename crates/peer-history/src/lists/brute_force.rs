@@ -32,7 +32,7 @@ fn execute(steps: &[Step], state: &State) -> (State, Vec<Vec<u64>>) {
     (state, lists)
 }
 
-/// Whether `transaction` can commit next. `states` has the initial state, and the state after each commit so far.
+/// Whether `transaction` can commit next. `states` has the states that it may read, up to the latest one.
 fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation) -> bool {
     let (steps, latest) = (&transaction.input, &states[states.len() - 1]);
     let Some(lists) = transaction.output() else { return true };
@@ -45,7 +45,7 @@ fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation)
                 states.iter().cloned().chain(with_own_appends).any(|state| list(&state, &steps[at]) == *read)
             })
         }
-        Isolation::Snapshot => states.iter().any(|snapshot| {
+        Isolation::Snapshot | Isolation::StrongSnapshot => states.iter().any(|snapshot| {
             let has_conflict = steps.iter().any(|step| !step.is_read() && list(snapshot, step) != list(latest, step));
             !has_conflict && execute(steps, snapshot).1 == *lists
         }),
@@ -53,14 +53,17 @@ fn can_commit(transaction: &Transaction, states: &[State], isolation: Isolation)
     }
 }
 
-/// Whether some order commits all acknowledged transactions of `rest`, and any of its unknown ones.
-fn is_possible(rest: &[&Transaction], states: &[State], isolation: Isolation) -> bool {
+/// Whether some order commits all acknowledged transactions of `rest`, and any of its unknown ones. `states` has the
+/// initial state, and the state after each transaction of `done`.
+fn is_possible(done: &[&Transaction], rest: &[&Transaction], states: &[State], isolation: Isolation) -> bool {
     let succeeds_with = |at: usize| {
         let (next, others) = (rest[at], [&rest[..at], &rest[at + 1..]].concat());
-        let is_too_early = isolation == Isolation::StrictSerializable && others.iter().any(|it| it.precedes(next));
-        !next.has_failed() && !is_too_early && can_commit(next, states, isolation) && {
+        let is_timed = matches!(isolation, Isolation::StrongSnapshot | Isolation::StrictSerializable);
+        let is_too_early = is_timed && others.iter().any(|it| it.precedes(next));
+        let oldest = done.iter().rposition(|it| is_timed && it.precedes(next)).map_or(0, |at| at + 1);
+        !next.has_failed() && !is_too_early && can_commit(next, &states[oldest..], isolation) && {
             let states = [states, &[execute(&next.input, &states[states.len() - 1]).0]].concat();
-            is_possible(&others, &states, isolation)
+            is_possible(&[done, &[next]].concat(), &others, &states, isolation)
         }
     };
     rest.iter().all(|transaction| !transaction.is_ok()) || (0..rest.len()).any(succeeds_with)
@@ -111,7 +114,7 @@ fn random_history(random: &mut Xoshiro256PlusPlus, ends_with_read: bool) -> Vec<
 #[test]
 fn the_checker_agrees_with_a_search_through_all_executions() {
     let count = std::env::var("HISTORIES").map_or(1500, |count| count.parse().unwrap());
-    let mut weakest_violated = BTreeSet::new();
+    let mut combinations = BTreeSet::new();
     for seed in 0..count {
         let ends_with_read = seed % 2 == 0;
         let history = random_history(&mut Xoshiro256PlusPlus::seed_from_u64(seed), ends_with_read);
@@ -119,13 +122,14 @@ fn the_checker_agrees_with_a_search_through_all_executions() {
             let (verdict, all) = (check(&history, level).verdict, history.iter().collect::<Vec<_>>());
             let is_invalid = matches!(verdict, Verdict::Invalid(_));
             // The order of two appends that no read returned is unknown. Only snapshot isolation can depend on it.
-            if is_invalid || ends_with_read || level != Isolation::Snapshot {
-                let is_possible = is_possible(&all, &[State::new()], level);
+            if is_invalid || ends_with_read || !matches!(level, Isolation::Snapshot | Isolation::StrongSnapshot) {
+                let is_possible = is_possible(&[], &all, &[State::new()], level);
                 assert_ne!(is_invalid, is_possible, "seed {seed}, {level}: {verdict:?}\n{history:#?}");
             }
-            is_invalid.then_some(level)
+            is_invalid
         });
-        weakest_violated.insert(violated.into_iter().flatten().next());
+        combinations.insert(violated);
     }
-    assert_eq!(weakest_violated.len(), LEVELS.len() + 1, "the histories must tell all levels apart");
+    // Each level is the weakest violated one, or none is, or both `StrongSnapshot` and `Serializable` are.
+    assert_eq!(combinations.len(), LEVELS.len() + 2, "the histories must tell all levels apart: {combinations:?}");
 }

@@ -35,7 +35,7 @@ type Graph<'a> = DiGraph<(), Option<&'a Edge>>;
 pub(super) fn find(dependencies: &Dependencies, isolation: Isolation) -> Option<Vec<Link>> {
     let widest = match isolation {
         Isolation::ReadCommitted => Shape::NoReadWrite,
-        Isolation::Snapshot => Shape::NoAdjacentReadWrite,
+        Isolation::Snapshot | Isolation::StrongSnapshot => Shape::NoAdjacentReadWrite,
         Isolation::Serializable | Isolation::StrictSerializable => Shape::Any,
     };
     let whole = graph(dependencies, dependencies.edges.iter(), widest);

@@ -79,7 +79,7 @@ pub(super) fn all(versions: &Versions<'_>, isolation: Isolation) -> Dependencies
             all.add_missed_writes(&key);
         }
     }
-    if isolation == Isolation::StrictSerializable {
+    if isolation.has_real_time() {
         all.add_real_time(versions);
     }
     all

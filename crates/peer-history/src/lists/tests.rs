@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use super::Isolation::{self, ReadCommitted, Serializable, Snapshot, StrictSerializable};
+use super::Isolation::{self, ReadCommitted, Serializable, Snapshot, StrictSerializable, StrongSnapshot};
 use super::transaction::Transaction;
 use super::{Lists, Step};
 use crate::checker::Doubt;
 use crate::tests::{AMPLE, explanation, failed, sequence, unknown};
 use crate::{Checked, Limits, Outcome, Verdict, decide, file};
 
-pub(super) const LEVELS: [Isolation; 4] = [ReadCommitted, Snapshot, Serializable, StrictSerializable];
+pub(super) const LEVELS: [Isolation; 5] = [ReadCommitted, Snapshot, StrongSnapshot, Serializable, StrictSerializable];
 
 /// Parses transactions that run one after the other, such as `"x+1 y=; x=1 y+2 fail"`. `x+1` appends 1, and `x=12` reads
 /// `[1, 2]`. The words `fail`, `unknown` and `final` mark a transaction.
@@ -35,6 +35,20 @@ fn history(text: &str) -> Vec<Transaction> {
 
 pub(super) fn check(history: &[Transaction], isolation: Isolation) -> Checked {
     decide::<Lists>(history, isolation, Limits { bytes: usize::MAX, ..AMPLE }, Duration::ZERO)
+}
+
+/// Whether `level` forbids all that `other` forbids.
+fn includes(level: Isolation, other: Isolation) -> bool {
+    level >= other && (level, other) != (Serializable, StrongSnapshot)
+}
+
+/// Asserts that the verdict names this anomaly, or that the history is valid.
+fn expect(history: &[Transaction], level: Isolation, anomaly: Option<&str>) {
+    match (check(history, level).verdict, anomaly) {
+        (Verdict::Valid, None) => {}
+        (Verdict::Invalid(why), Some(name)) if why.lines().next().unwrap().contains(name) => {}
+        (other, _) => panic!("expected {anomaly:?} at {level}: {other:?}\n{history:?}"),
+    }
 }
 
 #[test]
@@ -64,25 +78,52 @@ fn each_anomaly_is_forbidden_from_its_level_on() {
         ("x+1 y+1; x=1 y=", Snapshot, "G-single "),
         ("x+1 y+1 unknown; z+1; x=1 y=", Snapshot, "G-single "),
         ("x+1; y+1; x=1 y=; x= y=1", Snapshot, "G-nonadjacent "),
-        ("x= y+1; y= x+1", Serializable, "G2-item (write skew)"),
-        ("x+1; x+2; x=1", StrictSerializable, "G-single-realtime"),
-        ("x+1; x+2; x=21", StrictSerializable, "G0-realtime"),
-        ("x=1; x+1", StrictSerializable, "G1c-realtime"),
+        ("x+1; x+2; x=1", StrongSnapshot, "G-single-realtime"),
+        ("x+1; x+2; x=21", StrongSnapshot, "G0-realtime"),
+        ("x=1; x+1", StrongSnapshot, "G1c-realtime"),
     ] {
         for level in LEVELS {
-            match check(&history(text), level).verdict {
-                Verdict::Valid if level < weakest => {}
-                Verdict::Invalid(why) if level >= weakest && why.lines().next().unwrap().contains(name) => {}
-                other => panic!("`{text}` at {level}: {other:?}"),
-            }
+            expect(&history(text), level, includes(level, weakest).then_some(name));
         }
     }
 }
 
 #[test]
+fn each_anomaly_of_concurrent_transactions_is_forbidden_from_its_level_on() {
+    for (text, seconds, weakest, name) in [
+        ("x= y+1; y= x+1; x=1 y=1", &[(0, 2), (1, 3), (4, 5)][..], Serializable, "G2-item (write skew)"),
+        ("x= y+1; x+1; y= z+1; z=1", &[(0, 9), (1, 2), (3, 4), (10, 11)], StrictSerializable, "G2-item-realtime"),
+        ("x+1; x=1; x=", &[(0, 9), (1, 2), (3, 4)], StrongSnapshot, "G-single-realtime (stale read)"),
+    ] {
+        let mut history = history(text);
+        for (transaction, (begin, end)) in history.iter_mut().zip(seconds) {
+            (transaction.begin, transaction.end) = (Duration::from_secs(*begin), Duration::from_secs(*end));
+        }
+        for level in LEVELS {
+            expect(&history, level, includes(level, weakest).then_some(name));
+        }
+    }
+}
+
+#[test]
+fn write_skew_without_overlap_is_also_a_stale_read() {
+    let (skew, stale) =
+        (Some("G2-item (write skew)"), Some("strong snapshot isolation: G-single-realtime (stale read)"));
+    for (level, anomaly) in LEVELS.into_iter().zip([None, None, stale, skew, skew]) {
+        expect(&history("x= y+1; y= x+1"), level, anomaly);
+    }
+}
+
+#[test]
+fn levels_sort_by_strength_and_keep_their_numbers() {
+    assert!(LEVELS.is_sorted_by(|weaker, stronger| weaker < stronger));
+    assert_eq!(LEVELS.map(|level| level as u8), [0, 1, 4, 2, 3]);
+}
+
+#[test]
 fn unknown_and_repeated_transactions_are_not_blamed() {
     for text in ["x+1 unknown; x+2; x=2; x=21", "x+1 y+1 unknown; x+2; x=2 y= final", "x+1 fail; x+1; x=1"] {
-        assert_eq!(check(&history(text), StrictSerializable).verdict, Verdict::Valid, "{text}");
+        LEVELS.into_iter().for_each(|level| expect(&history(text), level, None));
     }
 }
 
@@ -143,6 +184,8 @@ fn a_long_chain_neither_overflows_the_stack_nor_lengthens_the_cycle() {
 
 #[test]
 fn the_level_is_saved_with_the_history() {
-    let bytes = file::encode::<Lists>(&history("x= y+1; y= x+1"), Snapshot).unwrap();
-    assert_eq!(file::decode::<Lists>(&bytes).unwrap().1, Snapshot);
+    for level in LEVELS {
+        let bytes = file::encode::<Lists>(&history("x= y+1; y= x+1"), level).unwrap();
+        assert_eq!(file::decode::<Lists>(&bytes).unwrap().1, level);
+    }
 }

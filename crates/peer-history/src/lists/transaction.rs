@@ -1,5 +1,6 @@
 //! The steps of a transaction, and the levels of isolation.
 
+use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::fmt;
 
@@ -34,7 +35,16 @@ impl Step {
 }
 
 /// The isolation level that the transactions on [`Lists`](crate::Lists) must meet. Each level also forbids the anomalies
-/// of the levels before it.
+/// of the levels to its left:
+///
+/// ```text
+///                          ┌─ StrongSnapshot ─┐
+/// ReadCommitted ─ Snapshot ┤                  ├ StrictSerializable
+///                          └── Serializable ──┘
+/// ```
+///
+/// A level compares as greater than those to its left. `StrongSnapshot` also sorts before `Serializable`, although
+/// neither includes the other.
 ///
 /// Needs the feature `faults`.
 ///
@@ -54,8 +64,9 @@ impl Step {
 /// | | internal inconsistency | a read contradicts the earlier steps of its transaction |
 /// | | G-single | a cycle with one read-write dependency, such as read skew |
 /// | | G-nonadjacent | a cycle with several read-write dependencies that are not adjacent, such as a long fork |
-/// | `Serializable` | G2-item | any other cycle, such as write skew |
-/// | `StrictSerializable` | cycles with `-realtime` | a cycle with a `real-time` dependency, such as a stale read |
+/// | `StrongSnapshot` | G0, G1c, G-single and G-nonadjacent with `-realtime` | such a cycle with a `real-time` dependency, such as a stale read |
+/// | `Serializable` | G2-item | a cycle with adjacent read-write dependencies, such as write skew |
+/// | `StrictSerializable` | G2-item-realtime | such a cycle with a `real-time` dependency |
 ///
 /// | dependency | T1 comes before T2, because |
 /// |---|---|
@@ -66,8 +77,8 @@ impl Step {
 ///
 /// `ReadCommitted` does not check that a transaction reads its own appends: `append x 1, read x → []` passes, as it
 /// does in Elle. Adya's definitions, which name the anomalies G0 to G2, require that at every level. `Snapshot` and the
-/// levels after it report an internal inconsistency.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+/// stronger levels report an internal inconsistency.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Isolation {
     /// Transactions read only committed values, and their writes do not interleave. Forbids G0, G1a, G1b and G1c.
@@ -80,6 +91,36 @@ pub enum Isolation {
     Serializable,
     /// The transactions seem to run one at a time, and each after all those that had committed before it began.
     StrictSerializable,
+    // New levels come last, because casts and some serde formats expose the position of a variant.
+    /// Snapshot isolation in which each snapshot has all transactions that were acknowledged before its transaction
+    /// began. Forbids stale reads, but allows write skew. Elle calls this level `strong-snapshot-isolation`.
+    StrongSnapshot,
+}
+
+impl Isolation {
+    /// Whether a transaction must come after those that were acknowledged before it began.
+    pub(super) fn has_real_time(self) -> bool {
+        matches!(self, Self::StrongSnapshot | Self::StrictSerializable)
+    }
+}
+
+impl Ord for Isolation {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |level: &Self| match level {
+            Self::ReadCommitted => 0,
+            Self::Snapshot => 1,
+            Self::StrongSnapshot => 2,
+            Self::Serializable => 3,
+            Self::StrictSerializable => 4,
+        };
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Isolation {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl fmt::Display for Isolation {
@@ -87,6 +128,7 @@ impl fmt::Display for Isolation {
         f.write_str(match self {
             Self::ReadCommitted => "read committed",
             Self::Snapshot => "snapshot isolation",
+            Self::StrongSnapshot => "strong snapshot isolation",
             Self::Serializable => "serializability",
             Self::StrictSerializable => "strict serializability",
         })
