@@ -256,5 +256,13 @@ async fn fails_before_its_check() -> peer::Result {
 
 #[peer_test]
 async fn a_history_is_checked_although_its_test_failed_earlier() {
-    run(&mut driven!("fails_before_its_check")).failed().says(&["stalled", "is not linearizable"]);
+    let folder = Folder::new();
+    let output = run(&mut dumping(driven!("fails_before_its_check"), &folder)).failed().text();
+    let [(bundle, summary)] = bundles(&folder);
+    for report in [output, text(bundle.join("report.txt")), summary["cause"].as_str().unwrap().to_owned()] {
+        let first_paragraph = report.split_once("peer test `").unwrap().1.split("\n\n").next().unwrap();
+        says(first_paragraph, &["stalled", "`history.txt`, which is invalid so far", "is not linearizable"]);
+        assert_eq!(report.matches("is not linearizable").count(), 1, "{report}");
+    }
+    says(summary["violation"].as_str().unwrap(), &["is not linearizable"]);
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use peer_base::util::{sanitize, threads};
 use peer_harness::outcome::AttemptOutcome;
 use peer_history::{Checked, Verdict};
+use peer_report::report::InvalidHistory;
 
 use crate::history::{Recording, violation};
 
@@ -22,8 +23,8 @@ pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]
         }
         let is_invalid = history.checked().is_some_and(|checked| checked.violation.is_some());
         if may_check && history.is_unchecked() && !is_invalid {
-            let comment = |why| format!("the test did not get to check `{name}.txt`, which is invalid so far: {why}");
-            outcome.attempt.comments.extend(threads::block_on(violation(Arc::clone(history))).map(comment));
+            let invalid = |why| InvalidHistory { file: format!("{name}.txt"), why };
+            outcome.attempt.invalid_histories.extend(threads::block_on(violation(Arc::clone(history))).map(invalid));
         }
         let checked = history.checked();
         outcome.attempt.comments.extend(checked.iter().flat_map(|checked| &checked.doubts).map(ToString::to_string));

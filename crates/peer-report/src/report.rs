@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use peer_base::diag::location::Location;
 use peer_base::diag::span::{Period, Violation};
 use peer_base::diag::stacks::NodeStacks;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::foreign::places;
 use super::problem::Problem;
@@ -80,6 +80,8 @@ pub struct Attempt {
     pub problem: Option<Problem>,
     /// What was found on the nodes, if something there may have caused the problem.
     pub evidence: Option<Evidence>,
+    /// The histories that are invalid, although the attempt failed before it checked them.
+    pub invalid_histories: Vec<InvalidHistory>,
     /// Hooks that failed during the cleanup of an attempt that had already failed, each with its problem.
     pub later: Vec<(String, Problem)>,
     /// The duration of the attempt. For a test, it includes the init hooks but not the end hooks.
@@ -103,6 +105,15 @@ pub struct Attempt {
     /// The reason given to a `peer::skip` call that had no effect, because it came from a spawned task or thread.
     pub lost_skip: Option<String>,
     pub bundle: BundleFacts,
+}
+
+/// A history that a checker has rejected after its test had failed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InvalidHistory {
+    /// The file of the bundle that lists its operations.
+    pub file: String,
+    /// The checker's explanation.
+    pub why: String,
 }
 
 /// What only the bundle of a failed attempt shows, and where that bundle is.

@@ -9,7 +9,7 @@ use peer_report::cause::evidence::{Evidence, Exit, Panic};
 use peer_report::facts::description::Description;
 use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
-use peer_report::report::Attempt;
+use peer_report::report::{Attempt, InvalidHistory};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::AttemptOutcome;
@@ -18,6 +18,7 @@ use super::attempt::AttemptOutcome;
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Remote {
     problem: Option<Problem>,
+    invalid_histories: Vec<InvalidHistory>,
     has_waited: bool,
     exits: Vec<Exit>,
     panics: Vec<Panic>,
@@ -30,10 +31,12 @@ pub(crate) struct Remote {
 }
 
 impl From<Attempt> for Remote {
-    fn from(Attempt { problem, evidence, nodes, output, comments, directory, took, .. }: Attempt) -> Self {
+    fn from(attempt: Attempt) -> Self {
+        let Attempt { problem, invalid_histories, evidence, nodes, output, comments, directory, took, .. } = attempt;
         let Evidence { symptom, exits, panics, hang, .. } = evidence.unwrap_or_default();
         let has_waited = symptom.has_waited;
-        Self { problem, has_waited, exits, panics, hang, nodes: nodes.own, output, comments, directory, took }
+        let nodes = nodes.own;
+        Self { problem, invalid_histories, has_waited, exits, panics, hang, nodes, output, comments, directory, took }
     }
 }
 
@@ -53,12 +56,24 @@ impl Remote {
 
     /// Returns the outcome of a hook that has failed in the host.
     pub(crate) fn into_outcome(self) -> AttemptOutcome {
-        let Self { problem, has_waited, exits, panics, hang, nodes, output, comments, directory, took } = self;
+        let Self {
+            problem,
+            invalid_histories,
+            has_waited,
+            exits,
+            panics,
+            hang,
+            nodes,
+            output,
+            comments,
+            directory,
+            took,
+        } = self;
         let mut evidence = Evidence { exits, panics, hang, ..Evidence::default() };
         evidence.symptom.has_waited = has_waited;
         let evidence = problem.as_ref().is_some_and(Problem::may_have_cause).then_some(evidence);
         let mut attempt = Attempt { problem, evidence, output, comments, directory, took, ..Attempt::default() };
-        attempt.nodes.own = nodes;
+        (attempt.nodes.own, attempt.invalid_histories) = (nodes, invalid_histories);
         attempt.into()
     }
 
@@ -73,6 +88,7 @@ impl Remote {
         attempt.nodes.of_groups.extend(self.nodes);
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);
+        attempt.invalid_histories.extend(self.invalid_histories);
         attempt.comments.extend(self.comments);
         attempt
             .comments

@@ -11,7 +11,7 @@ use crate::cause::first_cause::{Counted, FirstCause};
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
 use crate::problem::{PanicProblem, Problem};
-use crate::report::{Declaration, Report};
+use crate::report::{Declaration, InvalidHistory, Report};
 use crate::verdict::ShouldPanic;
 
 /// The maximum number of message lines that a headline includes after the first line.
@@ -34,6 +34,7 @@ pub(crate) struct Cause {
     backtrace: Option<String>,
     /// The source location that `subject` names.
     location: Option<Location>,
+    invalid_histories: Vec<InvalidHistory>,
     bystanders: Vec<Counted>,
 }
 
@@ -104,8 +105,14 @@ impl Cause {
         Self { first: cause, bystanders, location, ..self }
     }
 
+    /// Adds the histories that were found to be invalid after the failure.
+    pub(crate) fn with_histories(self, invalid: &[InvalidHistory]) -> Self {
+        Self { invalid_histories: invalid.to_vec(), ..self }
+    }
+
     /// Cuts the backtraces to the user's frames, and a long message to its beginning and its end.
-    pub(crate) fn shortened(self) -> Self {
+    pub(crate) fn shortened(mut self) -> Self {
+        self.invalid_histories.iter_mut().for_each(|history| history.why = shortened::message(&history.why));
         let backtrace = self.backtrace.map(|frames| backtraces::cut(&format!("  backtrace:\n{frames}")));
         // A single frame is the line of the panic, which the subject has.
         let backtrace =
@@ -160,6 +167,9 @@ impl fmt::Display for Cause {
         }
         if let Some(backtrace) = &self.backtrace {
             write!(f, "\n  backtrace:\n{}", backtrace.trim_end())?;
+        }
+        for InvalidHistory { file, why } in &self.invalid_histories {
+            write!(f, "\nthe test did not get to check `{file}`, which is invalid so far:\n{}", indent(why))?;
         }
         self.bystanders.iter().try_for_each(|it| write!(f, "\n{}", findings::bystander(it)))
     }

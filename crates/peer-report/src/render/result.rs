@@ -3,7 +3,7 @@
 //! The report of a failure has these parts, and leaves out those without content:
 //!
 //! 1. what went wrong first on a node, or facts about the nodes
-//! 2. the failure of the test: its source location and its error
+//! 2. the failure of the test: its source location and its error, and any invalid history that it did not get to check
 //! 3. earlier attempts
 //! 4. the barriers at which the test waits, its comments, and the lasting faults that it injected
 //! 5. its nodes, each with its state and its calls
@@ -174,7 +174,9 @@ fn cause(report: &Report, attempt: &Attempt) -> Cause {
         (Unit::Hook, Some(problem)) => Cause::of_hook(report, &report.name, problem),
         (_, None) => Cause::default(),
     };
-    cause.after(diagnosis, problem.and_then(|problem| problem.location().cloned()))
+    cause
+        .after(diagnosis, problem.and_then(|problem| problem.location().cloned()))
+        .with_histories(&attempt.invalid_histories)
 }
 
 /// Renders a cause. A brief report shortens it, and adds the code of the first finding, or else that of the failure.
