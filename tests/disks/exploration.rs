@@ -99,6 +99,36 @@ async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
     }
 }
 
+/// Calls `free` from the frame that then syncs. That leaves a return address into glibc's `free` in an unused variable of
+/// `File::sync_all`, at a place from which the stack also unwinds to its bottom.
+#[remote]
+#[allow(unsafe_code, reason = "`drop` would call `free` from a deeper frame")]
+fn syncs_after_free() -> peer::Result {
+    let file = File::create("db")?;
+    file.write_all_at(&[1], 0)?;
+    // SAFETY: the pointer comes from `malloc`, and is not used again.
+    unsafe { libc::free(libc::malloc(PAGE)) };
+    Ok(file.sync_all()?) // over a stale frame
+}
+
+#[peer_test]
+async fn a_stale_return_address_is_not_taken_for_a_caller_of_a_sync() -> peer::Result {
+    let node = ct_peer!({ disk: true }).await?;
+    let workload = async |acks: Acks<()>| {
+        node.call(syncs_after_free, ()).await?;
+        acks.record(());
+        Ok(())
+    };
+    let check = async |state: CrashState<()>| {
+        state.start().await?;
+        if state.acknowledged().is_empty() { Err("the sync is not complete".into()) } else { Ok(()) }
+    };
+    let error = Exploration::new(&node).seed(1).run(workload, check).await.unwrap_err();
+    let callee = if cfg!(target_arch = "x86_64") { " in `File::sync_all`" } else { "" };
+    says(error, &[&format!("{}:13{callee}\n", line_of("// over a stale frame"))]);
+    Ok(())
+}
+
 #[peer_test]
 #[ignore = "another test runs it"]
 async fn hangs() -> peer::Result {

@@ -23,6 +23,7 @@ mod module;
 mod movement;
 mod names;
 mod progress;
+mod prologue;
 mod replies;
 mod requests;
 mod running;

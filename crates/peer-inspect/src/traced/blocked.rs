@@ -1,8 +1,8 @@
 //! Finds the source location of a system call in which a thread of another process is blocked.
 //!
 //! `ptrace` cannot stop a thread in a call that a seccomp filter has suspended, such as a sync on a simulated disk. So
-//! the stack is read through `/proc`, which does not give the frame pointer, and the unwinder searches for that
-//! register's value.
+//! the stack is read through `/proc`, which does not give the frame pointer, and the unwinder recovers that
+//! register's value. If it has to guess, the function that the user's code has called is not named.
 
 use std::fmt;
 
@@ -12,6 +12,7 @@ use peer_base::diag::stack_frame::{StackFrame, released_package};
 
 use super::names::Lines;
 use super::sample::{self, Sample};
+use super::thread::Thread;
 use super::unwind;
 use crate::os::Proc;
 use crate::os::stack_copy::ProcessCopy;
@@ -39,9 +40,11 @@ impl BlockedStack {
     /// Describes where a dependency has made the call, if one has, and where the user's code is. Returns `None` without
     /// debug information.
     pub fn path(&self) -> Option<String> {
-        let frames = unwind::threads(&Sample::of_blocked(self.0.as_ref()?).ok()?, Lines::All).pop()?.frames;
+        let sample = Sample::of_blocked(self.0.as_ref()?).ok()?;
+        let Thread { frames, is_guessed, .. } = unwind::threads(&sample, Lines::All).pop()?;
         let library = frames.iter().take_while(|frame| !frame.is_of_user()).find_map(in_dependency);
-        match (library, place::path(&frames)) {
+        let first = frames.iter().position(StackFrame::is_of_user).filter(|_| is_guessed).unwrap_or(0);
+        match (library, place::path(&frames[first..])) {
             (Some(library), Some(user)) => Some(format!("at {library}\n  called {user}")),
             (Some(library), None) => Some(format!("at {library}")),
             (None, user) => user,

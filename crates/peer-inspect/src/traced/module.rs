@@ -62,6 +62,12 @@ impl Module {
         self.names().lock().frames(address, lines)
     }
 
+    /// Returns the machine code from the start of a function to this address in it.
+    pub(super) fn code_before(&self, address: u64) -> Option<&'static [u8]> {
+        let ((text, code), (start, _)) = (self.section(".text")?, self.symbols().containing(address)?);
+        code.get(start.checked_sub(text.start)? as usize..address.checked_sub(text.start)? as usize)
+    }
+
     pub(super) fn symbols(&self) -> &Symbols {
         self.symbols.get_or_init(|| Symbols::of(self.object))
     }

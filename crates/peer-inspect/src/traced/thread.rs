@@ -20,6 +20,8 @@ pub(super) struct Thread {
     pub(super) words: Vec<u64>,
     /// The address of the first element of `words`.
     pub(super) stack_pointer: u64,
+    /// Whether the frame pointer is a guess. The innermost frames may then include a call that has already returned.
+    pub(super) is_guessed: bool,
 }
 
 /// A physical stack frame: a call of a function that was not inlined.

@@ -11,6 +11,7 @@ use peer_base::diag::own_code;
 
 use super::module::{self, code};
 use super::names::Lines;
+use super::prologue;
 use super::sample::{Sample, UNKNOWN_FRAME};
 use super::thread::{Call, Thread};
 use crate::os::stack_copy::ThreadSample;
@@ -37,6 +38,9 @@ const LIBRARIES: [&str; 7] = ["std::", "core::", "alloc::", tokio::ROOT, "mio::"
 
 /// A module loaded in a process: the address range of its code, its load base, and the module itself.
 type Loaded = (Range<u64>, u64, &'static module::Module);
+
+/// The code address of each frame, innermost first, with its stack pointer and frame pointer.
+type Addresses = Vec<(u64, [u64; 2])>;
 
 /// An unwinder for the code of a process.
 fn unwinder(sample: &Sample) -> (UnwinderNative<&'static [u8], framehop::MayAllocateDuringUnwind>, Vec<Loaded>) {
@@ -77,12 +81,16 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     let module = |address: u64| {
         modules.iter().find(|(range, ..)| range.contains(&address)).map(|(_, base, module)| (*base, *module))
     };
+    let frame_size = |address: u64| {
+        let (base, module) = module(address).filter(|_| cfg!(target_arch = "x86_64"))?;
+        prologue::frame_size(module.code_before(address.wrapping_sub(base))?)
+    };
     let mut symbols = HashMap::new();
     let mut thread = |thread: &ThreadSample| {
         let mut unwind = |frame_pointer| addresses(thread, frame_pointer, &unwinder, &mut cache);
-        let addresses = match thread.registers.unwind[2] {
-            UNKNOWN_FRAME => guess_frame_pointer(thread.start, unwind, |address| module(address).is_some()),
-            known => unwind(known),
+        let (addresses, is_guessed) = match thread.registers.unwind[2] {
+            UNKNOWN_FRAME => recover_frame_pointer(thread.start, unwind, |at| module(at).is_some(), frame_size),
+            known => (unwind(known), false),
         };
         let calls = addresses.iter().filter_map(|&(address, registers)| {
             let (base, module) = module(address)?;
@@ -112,6 +120,7 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
             tid: thread.tid,
             frames,
             stack_pointer: thread.start,
+            is_guessed,
             calls,
             futex: thread.registers.futex,
             words: words(&thread.stack).collect(),
@@ -120,16 +129,30 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
     sample.threads.iter().map(&mut thread).collect()
 }
 
-/// Unwinds a stack whose frame pointer is unknown. The standard library's functions cannot be unwound without it. The
-/// right value points near the top of the stack, and is the first one that leads through code to the stack's bottom.
-fn guess_frame_pointer(
+/// Unwinds a stack whose frame pointer is unknown. The standard library's functions cannot be unwound without it.
+/// Returns the frames, and whether they rest on a guess.
+///
+/// The right value leads through code to the stack's bottom. But so may a wrong one, because the unused variables of a
+/// frame still hold the return addresses of earlier calls. So the value that follows from the `frame_size` at an address
+/// comes first, and the words near the top of the stack are tried only after it.
+fn recover_frame_pointer(
     top: u64,
-    mut unwind: impl FnMut(u64) -> Vec<(u64, [u64; 2])>,
+    mut unwind: impl FnMut(u64) -> Addresses,
     is_code: impl Fn(u64) -> bool,
-) -> Vec<(u64, [u64; 2])> {
-    let guesses = (0..FRAME_GUESSES).map(|word| unwind(top + word * 8));
-    let guesses = guesses.map(|frames| Vec::from_iter(frames.into_iter().take_while(|(address, _)| is_code(*address))));
-    guesses.min_by_key(|frames| std::cmp::Reverse(frames.last().map(|(_, [sp, _])| *sp))).unwrap_or_default()
+    frame_size: impl Fn(u64) -> Option<u64>,
+) -> (Addresses, bool) {
+    // Without the frame pointer, the unwinder stops at the first function that needs it.
+    let derived = unwind(UNKNOWN_FRAME).last().and_then(|(address, [sp, _])| sp.checked_add(frame_size(*address)?));
+    let known = [UNKNOWN_FRAME].into_iter().chain(derived).map(|pointer| (pointer, false));
+    let guesses = (0..FRAME_GUESSES).map(|word| (top + word * 8, true));
+    let stacks = known.chain(guesses).map(|(pointer, is_guessed)| {
+        (Vec::from_iter(unwind(pointer).into_iter().take_while(|(address, _)| is_code(*address))), is_guessed)
+    });
+    // In a stack that is cut off, a wrong value gets further by skipping frames.
+    let depth = |frames: &Addresses| {
+        (frames.len() == FRAMES, frames.last().filter(|_| frames.len() < FRAMES).map(|it| it.1[0]))
+    };
+    stacks.min_by_key(|(frames, _)| std::cmp::Reverse(depth(frames))).unwrap_or_default()
 }
 
 /// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
@@ -149,14 +172,13 @@ fn is_parked(calls: &[Call]) -> bool {
     calls.iter().all(is_library) && calls.iter().take_while(|call| !is_running(call)).any(is_parked)
 }
 
-/// Unwinds a thread's stack. Returns the code address of each frame, innermost first, with its stack pointer and frame
-/// pointer.
+/// Unwinds a thread's stack.
 fn addresses<D: std::ops::Deref<Target = [u8]>>(
     thread: &ThreadSample,
     frame_pointer: u64,
     unwinder: &UnwinderNative<D, framehop::MayAllocateDuringUnwind>,
     cache: &mut CacheNative<framehop::MayAllocateDuringUnwind>,
-) -> Vec<(u64, [u64; 2])> {
+) -> Addresses {
     let registers = &thread.registers;
     let mut read = |address: u64| {
         let at = usize::try_from(address.checked_sub(thread.start).ok_or(())?).map_err(drop)?;
@@ -188,4 +210,41 @@ fn addresses<D: std::ops::Deref<Target = [u8]>>(
 
 fn words(stack: &[u8]) -> impl Iterator<Item = u64> {
     stack.chunks_exact(8).filter_map(|word| word.try_into().ok()).map(u64::from_ne_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SYNC: u64 = 1;
+    const STALE: u64 = 2;
+    const CALLER: u64 = 3;
+
+    /// Recovers a stack of `callers` recursive calls and a sync, whose frame has 48 bytes and a stale return address.
+    /// Returns the caller of the sync, and whether that is a guess.
+    fn caller(callers: u64, size: Option<u64>) -> (u64, bool) {
+        let outer = |skipped| (skipped..callers).map(|at| (CALLER + at, [64 + 16 * at, 0]));
+        let unwind = |pointer| {
+            let rest: Addresses = match pointer {
+                0 => [(STALE, [16, 0])].into_iter().chain(outer(0)).collect(),
+                48 => outer(0).collect(),
+                64 => outer(1).collect(),
+                _ => Vec::new(),
+            };
+            [(SYNC, [0, pointer])].into_iter().chain(rest).take(FRAMES).collect()
+        };
+        let (frames, is_guessed) = recover_frame_pointer(0, unwind, |_| true, |_| size);
+        (frames[1].0, is_guessed)
+    }
+
+    #[test]
+    fn the_size_of_a_frame_rules_out_a_stale_return_address() {
+        assert_eq!(caller(5, Some(48)), (CALLER, false));
+        assert_eq!(caller(2 * FRAMES as u64, Some(48)), (CALLER, false));
+    }
+
+    #[test]
+    fn without_a_size_that_leads_to_the_bottom_the_stack_is_a_guess() {
+        assert_eq!([caller(5, None), caller(5, Some(24))], [(STALE, true); 2]);
+    }
 }
