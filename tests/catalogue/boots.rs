@@ -65,3 +65,31 @@ async fn boot_wrong_protocol() -> peer::Result {
     ct_peer!({ exec: exec, wait_boot: WaitBoot::For(Duration::from_millis(500)) }).await?;
     Ok(())
 }
+
+#[peer_test]
+#[ignore = "run by score.rs"]
+async fn start_behind_expect() {
+    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) }).await.expect("no server");
+}
+
+#[peer_test(nodes = 1)]
+#[ignore = "run by score.rs"]
+async fn spawn_behind_unwrap(nodes: Nodes) {
+    nodes[0].kill().await.unwrap();
+    ct_peer!({ exec: "/nowhere/mydb" }).await.unwrap();
+}
+
+#[peer_test]
+#[ignore = "run by score.rs"]
+async fn restart_behind_text() -> Result<(), String> {
+    let script = "mkdir lock || exit 78; echo listening; exec sleep 100";
+    let start = ct_peer!({ program: ("sh", ["-c", script]), own_dir: true, ready: Ready::Line("listening") });
+    start.await.unwrap().restart().await.map_err(|error| format!("no server: {error}"))
+}
+
+#[peer_test]
+#[ignore = "run by score.rs"]
+async fn expected_failure_of_a_start() {
+    ct_peer!({ exec: ("sh", ["-c", "echo ERROR cannot read mydb.toml >&2; exit 78"]) }).await.unwrap_err();
+    panic!("a row is missing");
+}

@@ -149,6 +149,21 @@ fn reports_begin_with_the_cause() {
 }
 
 #[test]
+fn a_failed_start_heads_the_report_if_the_failure_quotes_it() {
+    let ways = [
+        ("boots::start_behind_expect", "exit status 78", false),
+        ("boots::spawn_behind_unwrap", "/nowhere/mydb", false),
+        ("boots::restart_behind_text", "exit status 78", false),
+        ("boots::expected_failure_of_a_start", "a row is missing", true),
+    ];
+    judge_all(&ways, |(name, cause, is_unknown)| {
+        let text = fail(name);
+        let is_right = Blame::of(&text).block.contains(cause) && text.contains("the cause is unknown") == *is_unknown;
+        (!is_right).then(|| format!("{name}:\n{text}\n"))
+    });
+}
+
+#[test]
 fn no_report_accuses_an_innocent_node() {
     const NODE: &str = "catalogue-innocent-";
     let names = INNOCENT.iter().flat_map(|way| ["assertion", "time_out"].map(|end| format!("innocent::{way}::{end}")));

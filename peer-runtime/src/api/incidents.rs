@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
+use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
 use self::scope_end::ScopeEnd;
@@ -40,6 +41,8 @@ struct List {
     end: ScopeEnd,
     /// The node and the source location of each panic that the test received before its report arrived.
     early_receipts: VecDeque<(String, String)>,
+    /// The first line of the error of each failed start, newest first. It names the peer and the reason.
+    failed_starts: VecDeque<String>,
 }
 
 struct Entry {
@@ -57,8 +60,8 @@ struct Entry {
 
 impl Incidents {
     pub fn new(policy: Policy) -> Self {
-        let (entries, end, early_receipts) = Default::default();
-        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts };
+        let (entries, end, early_receipts, failed_starts) = Default::default();
+        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts, failed_starts };
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
@@ -136,6 +139,20 @@ impl Incidents {
     /// Whether the test has received a panic at `location` that the node has not printed.
     pub fn has_received(&self, node: &str, location: &str) -> bool {
         self.list.lock().early_receipts.iter().any(|(of, at)| of == node && at == location)
+    }
+
+    /// Records the error of a start or a restart, if its peer failed to boot.
+    pub(crate) fn start_failed(&self, error: &Error) {
+        if error.is_boot_failed() {
+            let (text, mut list) = (error.to_string(), self.list.lock());
+            list.failed_starts.push_front(text.lines().take(1).collect());
+            list.failed_starts.truncate(KEPT);
+        }
+    }
+
+    /// Whether a failure `message` quotes the error of a failed start, as that of `expect` does.
+    pub fn is_failed_start(&self, message: &str) -> bool {
+        self.list.lock().failed_starts.iter().any(|error| message.contains(error))
     }
 
     pub fn has_stopped_before(&self, time: Instant) -> bool {

@@ -132,6 +132,7 @@ pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) 
                     }
                 }
                 Err(error) => {
+                    launch_spec.owner.incidents().start_failed(&error);
                     leave_host(&launch_spec).await;
                     Err(error)
                 }

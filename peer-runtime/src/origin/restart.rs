@@ -160,7 +160,8 @@ async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(),
     if let Some(changed) = changed {
         handle.revise(changed);
     }
-    let (current, booted) = boot::begin(handle.launch_spec(), true).await?;
+    let begun = boot::begin(handle.launch_spec(), true).await;
+    let (current, booted) = begun.inspect_err(|error| handle.launch_spec().owner.incidents().start_failed(error))?;
     current.console.fault(&format!("restarted by `{operation}`"));
     handle.replace(current);
     if let Err(error) = handle.adopt() {

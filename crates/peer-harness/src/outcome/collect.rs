@@ -74,7 +74,8 @@ impl Failure<'_> {
             is_returned: self.peers.all().any(|peer| peer.has_returned_error(self.scope.since())),
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
-                || is_of_rank && !self.problem.is_timeout(),
+                || is_of_rank && !self.problem.is_timeout()
+                || self.scope.and_outer().any(|scope| scope.incidents().is_failed_start(text)),
             is_invalid_history: false,
             nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }
