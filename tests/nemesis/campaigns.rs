@@ -7,14 +7,21 @@ use serde_json::{Value, json};
 use support::campaigns::{an_interrupt_leaves_the_summary, summary};
 use support::dumps::{bundles, dumping, remove_kept};
 use support::runs::start;
-use support::suite::suite;
-use support::{Folder, run, says, until};
+use support::suite::executable;
+use support::{Folder, run, says, until, without_harness};
 
 const BOTH: [&str; 2] = ["suite_network", "suite_network_stock"];
 
+/// Runs ignored tests without a wrapper that would repeat a signal. A shell may have made interrupts ignored.
+fn bare(runner: &str) -> Command {
+    let mut command = Command::new("env");
+    without_harness(&mut command).arg("--default-signal=INT,TERM").arg(executable(runner)).arg("--ignored");
+    command
+}
+
 /// A campaign with a budget of its own.
 fn campaign(runner: &str, time: &str, folder: &Folder) -> Command {
-    let mut command = dumping(suite(runner, &["--ignored"]), folder);
+    let mut command = dumping(bare(runner), folder);
     command.envs([("PEER_CAMPAIGN", time), ("PEER_JOBS", "4"), ("RUST_TEST_THREADS", "4")]);
     command.env("XDG_RUNTIME_DIR", folder.path(""));
     command
@@ -43,12 +50,7 @@ async fn rounds_run_side_by_side_and_each_cause_keeps_one_bundle() {
 #[peer_test(weight = 2, timetrap = "off")]
 async fn an_interrupted_campaign_leaves_its_summary() {
     for runner in BOTH {
-        let mut command = Command::new("env");
-        support::without_harness(&mut command)
-            .arg("--default-signal=INT")
-            .arg(support::suite::executable(runner))
-            .arg("--ignored");
-        an_interrupt_leaves_the_summary(command);
+        an_interrupt_leaves_the_summary(bare(runner));
     }
 }
 

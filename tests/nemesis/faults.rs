@@ -95,7 +95,7 @@ async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
 async fn without_progress_faults_follow_each_other_and_only_the_end_needs_a_success(nodes: Nodes) {
     let history = History::<Registers<u64>>::new();
     let workload =
-        history.clients(1, async |client| drop(client.read("x", ready(Err::<Option<u64>, _>("no quorum"))).await));
+        history.clients(1, async |client| _ = client.read("x", ready(Err::<Option<u64>, _>("no quorum"))).await);
     let nemesis = playing(&nodes, "pause 0 for 1ms\nkill 0 for 2ms").progress(0).recovery(SHORT);
     says(
         nemesis.run(Duration::ZERO, workload).await.unwrap_err(),

@@ -41,13 +41,15 @@ async fn only_a_new_seed_draws_default_faults_on_roles() {
     let drawn = |seed| {
         let folder = Folder::new();
         let mut test = dumping(driven!("needs_its_leader"), &folder);
-        run(test.env("LEADER", "2").env("PEER_SEED", seed)).failed();
+        run(test.env("LEADER", "1").env("PEER_SEED", seed)).failed();
         let [(bundle, _)] = bundles(&folder);
         text(bundle.join("schedule.txt"))
     };
     // A seed gives the same schedule in every release.
-    assert_eq!(drawn("7"), "");
-    assert_eq!(drawn("2000000000000007"), "");
+    assert_eq!(drawn("7"), "peer schedule 1\nwait 1ms\npause 1 for 1ms\nwait 1ms\nkill 1 for 1ms\nwait 1ms\nend\n");
+    let on_roles = "peer schedule 4\nwait 1ms\nkill 0 for 1ms where leader is 0\n\
+        wait 1ms\npause 1 for 1ms where leader is 1\nwait 1ms\npause 2 for 1ms\nwait 1ms\nkill 2 for 1ms\nwait 1ms\nend\n";
+    assert_eq!(drawn("2000000000000007"), on_roles);
     says(drawn(""), &["where leader is"]);
 }
 

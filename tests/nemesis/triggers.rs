@@ -91,9 +91,9 @@ async fn waits_in_vain(nodes: Nodes) -> peer::Result {
 async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
     let warning = "the trigger `kill when \"compacting\"` of the nemesis never fired";
     for campaign in ["", "100ms"] {
+        let folder = Folder::new();
         let test = |strict| {
-            run(dumping(driven!("waits_in_vain"), &Folder::new())
-                .envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
+            run(dumping(driven!("waits_in_vain"), &folder).envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
         };
         let printed = test("off").passed().stderr;
         assert_eq!(printed.matches(warning).count(), 1, "{printed}");

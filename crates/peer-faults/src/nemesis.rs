@@ -38,4 +38,4 @@ pub use fault::Fault;
 pub(crate) use guide::Guide;
 pub(crate) use schedule::Schedule;
 pub(crate) use settings::{PLAYED_FILE, SCHEDULE_FILE, SHRINK, shrink_limit};
-pub(crate) use trial::{Hunt, Plan, Trial, watch_histories};
+pub(crate) use trial::{Fitness, Hunt, Plan, Trial, watch_histories};

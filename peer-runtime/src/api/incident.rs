@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::leak::Leak;
@@ -145,6 +146,15 @@ impl fmt::Display for Dropped {
 }
 
 impl Judged {
+    /// Where the node has panicked or crashed, if that is known.
+    pub fn location(&self) -> Option<Location> {
+        match &self.incident {
+            Incident::Exit(exit) => exit.location().cloned(),
+            Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
+            _ => None,
+        }
+    }
+
     pub fn fails(&self) -> bool {
         matches!(self.verdict, Judgement::Fails(_))
     }

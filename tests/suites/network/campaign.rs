@@ -71,6 +71,6 @@ async fn fixed(nodes: Nodes) -> peer::Result {
     brief(&nodes).schedule("peer schedule 1\nkill 0 for 1ms\nend").run(Duration::ZERO, pending()).await
 }
 
-#[peer_test(nodes = 1, repeat = 2)]
+#[peer_test(repeat = 2)]
 #[ignore = "other tests run it"]
 async fn without_a_nemesis() {}

@@ -335,10 +335,10 @@ impl<'a> Nemesis<'a> {
         let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
         let plan = self.plan(&player, duration)?;
         if let Some(hunt) = &player.trial.hunt {
-            hunt.fitness.get_or_init(|| match () {
-                () if !plan.is_drawn => Err("it plays a fixed schedule"),
-                () if !owns_nodes => Err("its nodes outlive it, so a round would not begin afresh"),
-                () => Ok(()),
+            hunt.fitness.get_or_init(|| match plan.seed {
+                None => Err("it plays a fixed schedule"),
+                Some(_) if !owns_nodes => Err("its nodes outlive it, so a round would not begin afresh"),
+                Some(seed) => Ok(seed),
             });
         } else if !player.trial.is_attempt && setting::is_on("PEER_CAMPAIGN") {
             let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of a `#[peer_test]`";

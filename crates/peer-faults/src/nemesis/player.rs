@@ -65,6 +65,7 @@ impl<'a> Player<'a> {
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(plan, &injector).await, has_played.send_replace(true)).0
             },);
+        crash.iter().for_each(|crash| _ = self.trial.crash.get_or_init(|| crash.clone()));
         let evidence = injector.evidence.into_inner();
         let explained = |error| evidence.with_files(evidence.with_overlaps(error));
         match (crash, injected, conducted) {

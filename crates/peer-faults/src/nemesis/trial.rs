@@ -7,6 +7,7 @@ use std::time::Duration;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_report::campaign::counted;
+use peer_runtime::api::incident::Judged;
 use peer_runtime::scope::{self, Scope};
 
 use super::guide::{Guide, Log};
@@ -29,6 +30,8 @@ pub(crate) struct Trial {
     pub(crate) plan: OnceLock<Plan>,
     /// The faults, in the order in which they began.
     pub(crate) injected: Mutex<Vec<Injection>>,
+    /// The incident of a node that has ended the run.
+    pub(crate) crash: OnceLock<Judged>,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
     /// The seed of the workloads, once a client or the nemesis has needed it.
     pub(crate) seed: Arc<OnceLock<u64>>,
@@ -54,9 +57,11 @@ pub(crate) struct Hunt {
     pub(crate) guide: Option<Arc<Mutex<Guide>>>,
     /// What the nodes have printed, for the guide.
     pub(crate) log: Mutex<Log>,
-    /// Set when the nemesis begins: whether the test can run in rounds, or else why not.
-    pub(crate) fitness: Arc<OnceLock<Result<(), &'static str>>>,
+    pub(crate) fitness: Arc<Fitness>,
 }
+
+/// Set when the nemesis of the first round begins: its seed if the test can run in rounds, or else why it cannot.
+pub(crate) type Fitness = OnceLock<Result<u64, &'static str>>;
 
 impl Trial {
     /// Makes this the trial of `scope`, which must be new.

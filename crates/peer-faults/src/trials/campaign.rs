@@ -4,8 +4,8 @@
 //! rounds join it as soon as its nemesis has drawn a schedule.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -23,16 +23,13 @@ use peer_runtime::diag::caveat::Doubt;
 use super::evidence::add_replay;
 use super::rerun::{Ran, SHRUNK_FILE, Voice, discard};
 use super::tally::{Round, Tally};
-use crate::nemesis::{Guide, Hunt, SHRINK, Trial, shrink_limit};
-use crate::seed::{self, Drawing};
+use crate::nemesis::{Fitness, Guide, Hunt, SHRINK, Trial, shrink_limit};
+use crate::seed::Drawing;
 
 pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     let attempting = &harness.attempting;
     let is_guided = !setting::text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
-    // The harness reports an invalid `PEER_SEED`.
-    let seed = setting::seed().ok().flatten().unwrap_or_else(seed::fresh);
-    let summary =
-        Campaign { test: attempting.test.path(), seed, limit: harness.limit, is_guided, ..Campaign::default() };
+    let summary = Campaign { test: attempting.test.path(), limit: harness.limit, is_guided, ..Campaign::default() };
     let rounds = Rounds {
         harness,
         since: Instant::now(),
@@ -41,29 +38,32 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         begun: AtomicU32::new(1),
         tally: Mutex::new(Tally::new(summary)),
         last: Mutex::default(),
-        unfired: Mutex::default(),
+        fired: Mutex::default(),
         turn: Mutex::default(),
     };
     if attempting.test.should_panic != ShouldPanic::No {
         rounds.fitness.get_or_init(|| Err("it expects a panic"));
     }
+    let mut expected = None;
     let ordinary = thread::scope(|threads| {
         // If a thread cannot start, the campaign has fewer rounds at once.
         let _ = thread::Builder::new().spawn_scoped(threads, || {
-            for _ in (1..harness.parallel).filter(|_| rounds.fitness.wait().is_ok()) {
-                let _ = thread::Builder::new().spawn_scoped(threads, || rounds.work());
+            let Ok(seed) = *rounds.fitness.wait() else { return };
+            for _ in 1..harness.parallel {
+                let rounds = &rounds;
+                let _ = thread::Builder::new().spawn_scoped(threads, move || rounds.work(seed));
             }
         });
         let _no_nemesis = NoNemesis(&rounds.fitness);
         let first = Ran::new(attempting, Trial { hunt: Some(rounds.hunt(true)), ..Trial::default() }, Voice::Loud);
-        let Some(Ok(())) = rounds.fitness.get() else { return Some(first) };
-        rounds.unfired.lock().0 = first.trial.plan.get().map(|plan| plan.schedule.triggers()).unwrap_or_default();
+        let Some(&Ok(seed)) = rounds.fitness.get() else { return Some(first) };
+        expected = first.trial.plan.get().map(|plan| (plan.schedule.triggers(), first.policy));
         rounds.add(first, 1);
         (harness.release)();
-        rounds.work();
+        rounds.work(seed);
         None
     });
-    let Some(first) = ordinary else { return Ended::Campaign(rounds.end()) };
+    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(expected.unwrap_or_default())) };
     if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
         attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
     }
@@ -71,7 +71,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
 }
 
 /// Ends the wait for a nemesis when it is dropped, even in a panic.
-struct NoNemesis<'a>(&'a OnceLock<Result<(), &'static str>>);
+struct NoNemesis<'a>(&'a Fitness);
 
 impl Drop for NoNemesis<'_> {
     fn drop(&mut self) {
@@ -83,13 +83,13 @@ struct Rounds<'a> {
     harness: &'a Campaigning<'a>,
     since: Instant,
     guide: Option<Arc<Mutex<Guide>>>,
-    fitness: Arc<OnceLock<Result<(), &'static str>>>,
+    fitness: Arc<Fitness>,
     begun: AtomicU32,
     tally: Mutex<Tally>,
     /// The round that stands for a campaign without findings.
     last: Mutex<Option<Last>>,
-    /// The triggers that the test lists, and those that have fired.
-    unfired: Mutex<(BTreeSet<String>, BTreeSet<String>)>,
+    /// The triggers that have fired.
+    fired: Mutex<BTreeSet<String>>,
     /// Held while a round waits for slots, so that each test waits with only one round.
     turn: Mutex<()>,
 }
@@ -97,7 +97,6 @@ struct Rounds<'a> {
 struct Last {
     outcome: AttemptOutcome,
     verdict: TestVerdict,
-    policy: Policy,
 }
 
 impl Rounds<'_> {
@@ -114,8 +113,8 @@ impl Rounds<'_> {
         has_skipped || self.time_left().is_zero() || (self.harness.attempting.is_pointless)()
     }
 
-    /// Runs one round after the other.
-    fn work(&self) {
+    /// Runs one round after the other. `first` is the seed of the first round.
+    fn work(&self, first: u64) {
         loop {
             let turn = self.turn.lock();
             let Some(_slots) = (!self.is_over()).then(self.harness.acquire).flatten().filter(|_| !self.is_over())
@@ -124,7 +123,7 @@ impl Rounds<'_> {
             };
             drop(turn);
             let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
-            let seed = Drawing::Varied.of_round(self.tally.lock().summary.seed, round);
+            let seed = Drawing::Varied.of_round(first, round);
             let trial = Trial { round_seed: Some(seed), hunt: Some(self.hunt(false)), ..Trial::default() };
             self.add(Ran::new(&self.harness.attempting, trial, Voice::Quiet), round);
         }
@@ -146,7 +145,7 @@ impl Rounds<'_> {
         if let Some((guide, log)) = self.guide.as_ref().zip(log) {
             guide.lock().learn(std::mem::take(&mut log.lock()), &injected);
         }
-        self.unfired.lock().1.extend(injected.iter().filter_map(|injection| injection.trigger()));
+        self.fired.lock().extend(injected.iter().filter_map(|injection| injection.trigger()));
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
         self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed: ran.cause.is_some() });
         if ran.cause.is_some() {
@@ -163,7 +162,7 @@ impl Rounds<'_> {
         if last.as_ref().is_some_and(|last| !last.verdict.is_ok()) {
             return discard(ran.outcome, &self.harness.attempting);
         }
-        *last = Some(Last { outcome: ran.outcome, verdict: ran.verdict, policy: ran.policy });
+        *last = Some(Last { outcome: ran.outcome, verdict: ran.verdict });
     }
 
     /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
@@ -195,23 +194,24 @@ impl Rounds<'_> {
     fn publish(&self, state: State) -> String {
         let summary = &mut self.tally.lock().summary;
         (summary.state, summary.took) = (state, self.since.elapsed());
+        summary.seed = self.fitness.wait().unwrap_or_default();
         self.harness.publish(summary.clone());
         summary.line()
     }
 
-    /// Reports the campaign's result, unless its findings are its results.
-    fn end(&self) -> TestVerdict {
+    /// Reports the campaign's result, unless its findings are its results. The test lists the `triggers`, and has this
+    /// `policy`.
+    fn end(&self, (triggers, policy): (BTreeSet<String>, Policy)) -> TestVerdict {
         let attempting = &self.harness.attempting;
         let (last, is_whole) = (self.last.lock().take(), self.time_left().is_zero());
-        let (listed, fired) = std::mem::take(&mut *self.unfired.lock());
-        let policy = last.as_ref().map(|last| last.policy).unwrap_or_default();
-        let unfired = listed.difference(&fired).filter(|_| !policy.allows(Warning::Fault));
+        let fired = std::mem::take(&mut *self.fired.lock());
+        let unfired = triggers.difference(&fired).filter(|_| !policy.allows(Warning::Fault));
         let lines: Vec<_> = unfired.map(|fault| Doubt::TriggerNotFired(fault.clone()).to_string()).collect();
         lines.iter().for_each(|line| _ = self.tally.lock().warn(line));
         let is_interrupted = last.as_ref().is_some_and(|last| last.verdict == TestVerdict::Interrupted);
         let summary = self.publish(if is_whole && !is_interrupted { State::Over } else { State::Stopped });
         let has_findings = !self.tally.lock().summary.findings.is_empty();
-        let Some(Last { mut outcome, mut verdict, .. }) = last else { return TestVerdict::Failed };
+        let Some(Last { mut outcome, mut verdict }) = last else { return TestVerdict::Failed };
         if has_findings {
             discard(outcome, attempting);
             return TestVerdict::Failed;

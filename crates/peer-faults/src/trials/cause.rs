@@ -8,6 +8,7 @@ use peer_report::cause::first_cause::{Class, Finding};
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_report::verdict::TestVerdict;
+use peer_runtime::api::incident::{Incident, Judged};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Cause {
@@ -26,19 +27,18 @@ pub(super) enum Cause {
 }
 
 impl Cause {
-    /// The histories of the attempt must have been added to it.
-    pub(super) fn of(attempt: &Attempt, verdict: TestVerdict) -> Self {
+    /// The histories of the attempt must have been added to it. `crash` is the incident that has ended the nemesis.
+    pub(super) fn of(attempt: &Attempt, verdict: TestVerdict, crash: Option<&Judged>) -> Self {
         let problem = attempt.problem.as_ref();
         let diagnosis = attempt.diagnosis().cause.filter(|cause| cause.class() == Class::Proof);
         let proof = diagnosis.as_ref().and_then(|cause| cause.head());
         let site = proof.and_then(|proof| Some(proof.sites().first()?.1.clone()));
-        if let Some(location) = site.or_else(|| named_in_node(attempt)) {
+        if let Some(location) = site.or_else(|| crash?.location()).or_else(|| named_in_node(attempt)) {
             return Self::InNode(location);
         }
-        let crashes = attempt.evidence.iter().flat_map(|evidence| &evidence.exits);
-        let crash = crashes.into_iter().find(|exit| exit.is_crash && is_explained(attempt));
-        match (proof, crash) {
-            (Some(Finding::Exit(exit)), _) | (_, Some(exit)) => Self::Exit(exit.status.clone()),
+        match (crash.map(|crash| &crash.incident), proof) {
+            (Some(Incident::Exit(exit)), _) => Self::Exit(exit.ending.exit.to_string()),
+            (_, Some(Finding::Exit(exit))) => Self::Exit(exit.status.clone()),
             _ if !attempt.bundle.violation.headline.is_empty() => Self::InvalidHistory,
             _ => Self::InTest {
                 verdict,
@@ -49,14 +49,10 @@ impl Cause {
     }
 }
 
-fn is_explained(attempt: &Attempt) -> bool {
-    attempt.evidence.as_ref().is_some_and(|evidence| evidence.symptom.is_explained)
-}
-
 /// Returns the location in a node that the failure itself names, if it is that node's panic or crash.
 fn named_in_node(attempt: &Attempt) -> Option<Location> {
     let problem = attempt.problem.as_ref()?.innermost();
-    let is_of_node = matches!(problem, Problem::Crashed(_) | Problem::UnnoticedCrash(_) | Problem::Warned { .. });
+    let is_of_node = matches!(problem, Problem::UnnoticedCrash(_) | Problem::Warned { .. });
     let named = problem.locations().into_iter().find(|location| Some(location) != problem.location());
-    named.filter(|_| is_of_node || is_explained(attempt))
+    named.filter(|_| is_of_node || attempt.evidence.as_ref().is_some_and(|evidence| evidence.symptom.is_explained))
 }

@@ -79,7 +79,7 @@ impl Ran {
             verdict => verdict,
         };
         let file = verdict.fails().then(|| add_trial(&mut outcome, &trial)).flatten();
-        let cause = verdict.fails().then(|| Cause::of(&outcome.attempt, verdict.clone()));
+        let cause = verdict.fails().then(|| Cause::of(&outcome.attempt, verdict.clone(), trial.crash.get()));
         Self { trial, outcome, verdict, policy, notes: notes.take(), cause, file }
     }
 

@@ -84,16 +84,8 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
         _ => Some(Problem::Warned {
             lines: lines(&warnings),
             hint: Warning::hint(&kinds),
-            locations: warnings.iter().filter_map(location).collect(),
+            locations: warnings.iter().filter_map(Judged::location).collect(),
         }),
-    }
-}
-
-fn location(judged: &Judged) -> Option<Location> {
-    match &judged.incident {
-        Incident::Exit(exit) => exit.location().cloned(),
-        Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
-        _ => None,
     }
 }
 
