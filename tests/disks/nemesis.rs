@@ -114,10 +114,10 @@ async fn a_sync_of_a_matching_file_triggers_a_fault(nodes: Nodes) -> peer::Resul
 
 #[peer_test(nodes = 1, disks)]
 async fn only_the_targets_of_a_power_loss_need_disks(nodes: Nodes) -> peer::Result {
-    let both = [nodes[0].clone(), ct_peer!({ disk: false, label: "proxy" }).await?];
+    let both = [nodes[0].clone(), ct_peer!({ disk: false, name: random_name("proxy") }).await?];
     let run = async |nemesis: Nemesis<'_>| nemesis.run(Duration::ZERO, std::future::pending()).await;
     for fault in [Fault::power_off(), Fault::power_off().of_all()] {
-        says(run(Nemesis::new(&both).faults([fault])).await.unwrap_err(), &["`proxy` (rank 1) has no disk"]);
+        says(run(Nemesis::new(&both).faults([fault])).await.unwrap_err(), &["proxy", "(rank 1) has no disk"]);
     }
     nodes[0].call(sync_file, ("data".to_owned(),)).await?;
     run(Nemesis::new(&both).schedule("peer schedule 1\npower_off 0 for 1ms\nend")).await

@@ -4,7 +4,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use peer_base::diag::location::Location;
 use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::api::incident::{Dropped, Incident, Judged};
