@@ -73,7 +73,8 @@ pub enum Warning {
     /// - Every read of the transactions returned an empty list.
     History,
     /// A fault never ran, or had no effect:
-    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down.
+    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or silenced by
+    ///   another fault each time.
     /// - The event for which a fault waited never occurred.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.

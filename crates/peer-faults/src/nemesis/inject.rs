@@ -68,8 +68,15 @@ impl<'a> Injector<'a> {
         let network = self.hindering(self.cluster.disturb_network(&step.action, hit)).await;
         if let Some(fault) = network.map_err(|error| self.not_begun(index, error))? {
             fault.band.iter().for_each(|band| band.remark(remark));
-            self.last(index, Some(took_effect)).await;
-            return fault.heal().await.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }));
+            self.last(index, Some(|| {})).await;
+            // Another fault may have silenced the nodes, and a trigger may fire at a quiet moment. That is worth a
+            // warning only if the fault never has an effect.
+            let is_excused = self.overlapped.borrow().contains(&index) || step.trigger.is_some();
+            let healed = if is_excused { fault.heal_without_doubt().await } else { fault.heal().await.map(|()| true) };
+            if healed.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }))? {
+                took_effect();
+            }
+            return Ok(());
         }
         // A role may return a peer that is not among the nodes of the nemesis.
         let is_outside = |node: &&Peer| self.cluster.rank_of(node).is_none();

@@ -39,6 +39,11 @@ impl NetFault {
     pub async fn heal(&self) -> Result<(), Error> {
         self.session.heal(Some(self.number)).await
     }
+
+    /// Ends this fault, and returns whether it has met traffic. If not, the caller decides about a warning.
+    pub(crate) async fn heal_without_doubt(&self) -> Result<bool, Error> {
+        self.session.heal_without_doubt(self.number).await
+    }
 }
 
 /// One side of a fault: for each member, its name in error messages and its endpoint.

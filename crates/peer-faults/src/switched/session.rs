@@ -108,6 +108,16 @@ impl NetworkSession {
         self.change("heal", move |network, state| state.heal(network, number)).await
     }
 
+    /// Heals one fault, and returns whether it has matched a frame. Raises no warning if it has not.
+    pub(crate) async fn heal_without_doubt(self: &Arc<Self>, number: u64) -> Result<bool, Error> {
+        let heal = move |network: &Network, state: &mut SessionState| {
+            let before = state.idle.len();
+            state.heal(network, Some(number))?;
+            Ok(state.idle.split_off(before).is_empty())
+        };
+        self.change("heal", heal).await
+    }
+
     /// Resets the connections that match `rule`. Returns how many were reset, and the band that represents the reset on
     /// the report's timeline. The band has already ended.
     pub(crate) async fn reset(self: &Arc<Self>, rule: Rule, text: String) -> Result<(usize, FaultBand), Error> {
