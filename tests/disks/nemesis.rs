@@ -114,7 +114,7 @@ async fn a_sync_of_a_matching_file_triggers_a_fault(nodes: Nodes) -> peer::Resul
 
 #[peer_test(nodes = 1, disks)]
 async fn only_the_targets_of_a_power_loss_need_disks(nodes: Nodes) -> peer::Result {
-    let both = [nodes[0].clone(), ct_peer!({ disk: false, name: random_name("proxy") }).await?];
+    let both = [nodes[0].clone(), ct_peer!({ disk: false, name: peer::random_name("proxy") }).await?];
     let run = async |nemesis: Nemesis<'_>| nemesis.run(Duration::ZERO, std::future::pending()).await;
     for fault in [Fault::power_off(), Fault::power_off().of_all()] {
         says(run(Nemesis::new(&both).faults([fault])).await.unwrap_err(), &["proxy", "(rank 1) has no disk"]);

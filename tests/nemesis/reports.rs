@@ -126,6 +126,22 @@ async fn shrinking_compares_first_causes_and_keeps_another_failure() {
     says(line, &["nothing was restarted", other.to_str().unwrap()]);
 }
 
+#[peer_test(strict)]
+#[ignore = "another test runs it"]
+async fn panics_after_an_error() -> peer::Result {
+    let script = "echo ERROR lost a peer; read go; echo \"thread 'raft' panicked at src/log.rs:7:1:\"; echo a gap; echo note: run with";
+    let nodes = [ct_peer!({ program: ("sh", ["-c", &format!("{script}; exec cat")]), input: Input::Fed }).await?];
+    let workload = async { (nodes[0].input("\n")?, std::future::pending().await).1 };
+    playing(&nodes, "wait 1h").run(Duration::ZERO, workload).await
+}
+
+#[peer_test]
+async fn a_panic_that_ends_a_strict_run_is_its_cause() {
+    let folder = Folder::new();
+    let report = run(&mut dumping(driven!("panics_after_an_error"), &folder)).failed().stdout;
+    assert!(report.contains("panicked at src/log.rs:7:1") && !report.contains("unknown"), "{report}");
+}
+
 #[peer_test(nodes = 1, repeat = 3)]
 #[ignore = "another test runs it"]
 async fn repeated(nodes: Nodes) -> peer::Result {

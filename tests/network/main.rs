@@ -9,7 +9,7 @@ mod faults;
 mod groups;
 mod machines;
 mod nemesis;
-mod nemesis;
+mod nemesis_sides;
 mod peers;
 mod postgres;
 mod redis;

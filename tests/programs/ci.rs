@@ -11,14 +11,15 @@ use support::suite::suite;
 use support::{Folder, command, run, says};
 
 #[peer_test]
-async fn actionlint_accepts_the_workflow_of_the_book() -> peer::Result {
+async fn actionlint_accepts_the_workflows_of_the_book() -> peer::Result {
     let actionlint = installed_by("actionlint", "micromamba install --channel conda-forge actionlint");
     // The later blocks are further steps, except the job for GitLab.
-    let blocks = include_str!("../../docs/src/ci.md").split("```yaml\n").skip(1);
-    let blocks = blocks.filter(|block| !block.starts_with("# .gitlab-ci.yml"));
-    let workflow = peer::priv_dir()?.join("tests.yml");
-    fs::write(&workflow, blocks.filter_map(|block| block.split("```").next()).collect::<String>())?;
-    run(command(actionlint).arg(workflow)).passed();
+    for page in [include_str!("../../docs/src/ci.md"), include_str!("../../docs/src/campaigns.md")] {
+        let blocks = page.split("```yaml\n").skip(1).filter(|block| !block.starts_with("# .gitlab-ci.yml"));
+        let workflow = peer::priv_dir()?.join("tests.yml");
+        fs::write(&workflow, blocks.filter_map(|block| block.split("```").next()).collect::<String>())?;
+        run(command(&actionlint).arg(workflow)).passed();
+    }
     Ok(())
 }
 

@@ -26,6 +26,11 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     let histories = trial.histories.lock().clone();
     let is_interrupted = matches!(outcome.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Interrupted));
     histories::add(outcome, &histories, !is_interrupted);
+    if let Some((crash, problem)) = trial.crash.get().zip(outcome.attempt.problem.as_ref()) {
+        // The error of the nemesis says which node has panicked, and where.
+        let is_failure = crash.to_string().lines().next().is_some_and(|line| problem.message().contains(line));
+        outcome.attempt.evidence.iter_mut().for_each(|evidence| evidence.symptom.is_explained |= is_failure);
+    }
     if let Some(seed) = trial.seed.get().filter(|seed| trial.plan.get().is_none_or(|plan| plan.seed != Some(**seed))) {
         outcome.seed = Some(*seed);
         outcome.attempt.comments.push(format!("PEER_SEED={seed} repeats the random choices of the clients"));

@@ -1,0 +1,37 @@
+//! The network faults of the nemesis where they cannot simply cut the traffic.
+
+use std::future::pending;
+
+use peer::Net;
+use peer::nemesis::{Fault, Nemesis};
+use peer::prelude::*;
+use support::{driven, run};
+
+#[peer_test(nodes = 4, network, allow = ["fault"])]
+async fn nodes_with_one_address_stay_on_one_side(nodes: Nodes, net: Net) -> peer::Result {
+    let mut all = nodes.to_vec();
+    for node in nodes.iter() {
+        all.push(ct_peer!({ network: net.endpoint(node)? }).await?);
+    }
+    let brief = Duration::from_millis(1)..Duration::from_millis(1);
+    let faults = [Fault::partition(), Fault::mute(), Fault::mute().of_any(7), Fault::ring(), Fault::isolate()];
+    Nemesis::new(&all).faults(faults).lasting(brief.clone()).gaps(brief).run(Duration::from_millis(60), pending()).await
+}
+
+#[peer_test(nodes = 2, network)]
+#[ignore = "another test runs it"]
+async fn silent(nodes: Nodes) -> peer::Result {
+    let schedule = "peer schedule 3\nisolate 0 for 1ms\nstart pause all for 3ms\nisolate 1 for 1ms\nend";
+    Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, pending()).await
+}
+
+#[peer_test(weight = 2)]
+async fn a_fault_that_another_one_has_silenced_counts_as_not_run() {
+    let ran = run(&mut driven!("silent")).passed();
+    ran.says(&[
+        "`isolate: nodes[0]` met no traffic",
+        "`isolate 1 for 1ms` of the nemesis never ran",
+        "injected 2 faults",
+    ]);
+    assert_eq!(ran.stderr.matches("met no traffic").count(), 1, "{}", ran.stderr);
+}
