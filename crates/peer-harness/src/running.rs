@@ -4,10 +4,12 @@
 //! nodes.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
+use peer_runtime::scope::Scope;
 
-use super::event::Running;
+use super::event::{Running, UnitKind};
 
 /// For each running test or hook: its path, and its latest attempt.
 static ALL: Mutex<Vec<(String, Option<Arc<Running>>)>> = Mutex::new(Vec::new());
@@ -21,11 +23,13 @@ pub(crate) fn register(name: &str) -> Registration {
     Registration(name.to_owned())
 }
 
-/// Records `running` as the latest attempt of a registered test or hook. The entry is found by `running.name`.
-pub(crate) fn set_attempt(running: &Arc<Running>) {
-    if let Some((_, attempt)) = ALL.lock().iter_mut().find(|(name, _)| *name == running.name) {
-        *attempt = Some(Arc::clone(running));
-    }
+/// Records that the latest attempt of the registered test or hook `name` begins now, in `scope`.
+pub(crate) fn set_attempt(name: &str, kind: UnitKind, scope: &Scope) -> Arc<Running> {
+    let running = Arc::new(Running { name: name.to_owned(), kind, since: Instant::now(), scope: scope.clone() });
+    let earlier = ALL.lock().iter_mut().find(|(known, _)| known == name).map(|it| it.1.replace(Arc::clone(&running)));
+    // The lock is released before the earlier attempt is dropped.
+    drop(earlier);
+    running
 }
 
 /// The paths of all running tests and hooks, in the order in which they started.

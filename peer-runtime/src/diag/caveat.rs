@@ -122,10 +122,10 @@ impl fmt::Display for Doubt {
                 write!(f, "`finally` did not restart `{node}` after its kill, because its name is in use")
             }
             Self::FaultNotRun(fault) => {
-                write!(f, "the fault `{fault}` of the nemesis never ran, so the test did not cover that fault")
+                write!(f, "the fault `{fault}` of the nemesis never ran or had no effect, so the test did not cover that fault")
             }
             Self::TriggerNotFired(fault) => {
-                write!(f, "the trigger `{fault}` of the nemesis never fired, so the test did not cover that fault")
+                write!(f, "the trigger `{fault}` of the nemesis never fired or had no effect, so the test did not cover that fault")
             }
             Self::LaneAlone(faults) => {
                 write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")

@@ -4,6 +4,7 @@ use std::future::{pending, ready};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use tokio::sync::Barrier;
@@ -33,13 +34,10 @@ async fn two_causes(nodes: Nodes) -> peer::Result {
         skip("enough");
     }
     priv_dir()?;
-    let workload = async {
-        if (2..5).contains(&round) {
-            nodes[round % 2].call(panic_in_a_thread, (round != 4,)).await?;
-        }
-        pending().await
-    };
-    brief(&nodes).role("leader", || ready(nodes.first())).run(Duration::ZERO, workload).await?;
+    if (2..5).contains(&round) {
+        nodes[round % 2].call(panic_in_a_thread, (round != 4,)).await?;
+    }
+    brief(&nodes).role("leader", || ready(nodes.first())).run(Duration::ZERO, pending()).await?;
     if round < 2 {
         BOTH.wait().await;
     }
@@ -63,6 +61,21 @@ async fn recovers() -> peer::Result {
     let script = "echo replaying 7 entries of the log; exec sleep 1000";
     let node = ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("replaying") }).await?;
     brief(&[node]).faults([Fault::kill()]).run(Duration::from_millis(20), pending()).await
+}
+
+/// The first attempt fails before its nemesis. The history of the second round is vacuous, and the third round skips.
+#[peer_test(nodes = 1, retries = 1, strict)]
+#[ignore = "other tests run it"]
+async fn unlucky(nodes: Nodes) -> peer::Result {
+    static BEGUN: AtomicUsize = AtomicUsize::new(0);
+    let run = BEGUN.fetch_add(1, Ordering::Relaxed);
+    assert!(run > 0, "the boot was slow");
+    brief(&nodes).run(Duration::ZERO, pending()).await?;
+    match run {
+        1 => Ok(()),
+        2 => History::<Registers<u64>>::new().check().await,
+        _ => skip("enough"),
+    }
 }
 
 #[peer_test(nodes = 1)]

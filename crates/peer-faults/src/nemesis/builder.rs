@@ -110,8 +110,11 @@ const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 ///   `PEER_GUIDE=off` turns these learned triggers off, so that a seed alone decides all rounds.
 /// - It adds no lane and no trigger beside a custom fault, and none that damages files. It adds kills or power losses only
 ///   if the test's own faults include such a fault on all nodes.
-/// - No fault begins once the run has taken its `duration`. Warnings about faults without an effect are left to the first
-///   round, except that the campaign warns of a listed trigger that fired in no round.
+/// - After about 5 s of overlapping faults, the cluster may recover. So it may between any two faults that it could not
+///   take at once, unless the test itself has several lanes.
+/// - No fault begins once the run has taken its `duration`, or 5 s if that is more.
+/// - Warnings about faults without an effect are left to the first round, except that the campaign warns of a listed
+///   trigger that fired in no round. A vacuous or undecided history is only a warning, even in strict mode.
 ///
 /// A failed round is not retried. The first round with each first cause is reported with its bundle, for up to 20 causes.
 /// It is then shrunk for a quarter of the campaign's time or 10 min, whichever is less, or for as long as `PEER_SHRINK`
@@ -377,8 +380,9 @@ impl<'a> Nemesis<'a> {
             return Ok(Plan { schedule, is_drawn: true, seed: Some(seed), lanes, time_limit: Duration::MAX });
         }
         let guide = trial.hunt.as_ref().filter(|hunt| !hunt.is_first).and_then(|hunt| hunt.guide.as_ref());
-        let varied = variation::varied(&menu, seed, guide.map(|guide| guide.lock()).as_deref_mut());
-        let (schedule, _) = varied.draw(seed, duration, check)?;
+        let varied = variation::draw(&menu, seed, duration, guide.map(|guide| guide.lock()).as_deref_mut(), check);
+        // Only a variation with too many short faults can fail.
+        let schedule = varied.unwrap_or(schedule);
         // The test's time limit allows for its own faults, and not for many more restarts and triggers.
         let time_limit = duration.max(SHORTEST_ROUND);
         player.cluster.scope.incidents().add_policy(Policy::default().allowing(&[Warning::Fault]));

@@ -4,7 +4,7 @@
 //! last longer, and so the overlaps stay as the schedule has them. But those faults may be the reason for the wait. So
 //! each such wait has a limit, after which the conductor goes on or lets the faults end.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::{Duration, Instant};
@@ -60,6 +60,8 @@ pub(super) struct Conductor<'a, 'r> {
     pub(super) cues: mpsc::UnboundedSender<Cue>,
     /// After this time, no further fault begins.
     pub(super) curfew: Deadline,
+    /// Whether the clients have made progress since the last fault.
+    pub(super) has_recovered: Cell<bool>,
 }
 
 impl Conductor<'_, '_> {
@@ -74,8 +76,13 @@ impl Conductor<'_, '_> {
             if let (Sign::Line(line), Some(overhear)) = (sign, &overhear) {
                 overhear(line, source, at);
             }
-            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source, faults));
-            if let Some(index) = fired.filter(|_| !self.curfew.left().is_zero()) {
+            // The node of the event may lack what the fault needs, such as a disk.
+            let can_hit = |step: &Step| {
+                let on_source = || Step { target: Target::Ranks(vec![source]), ..step.clone() };
+                step.target != Target::Source || self.cluster.check(&on_source()).is_ok()
+            };
+            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source, faults, can_hit));
+            if let Some(index) = fired.filter(|_| !self.is_late()) {
                 self.cue(index, Start::AfterEvent { source, at });
             }
         };
@@ -88,11 +95,16 @@ impl Conductor<'_, '_> {
         }
     }
 
+    fn is_late(&self) -> bool {
+        self.curfew.left().is_zero()
+    }
+
     fn cue(&self, index: usize, start: Start) {
         let opens_episode = match &start {
             Start::Now { planned, actual, .. } => planned.is_empty() && actual.is_empty(),
             Start::AfterEvent { .. } => self.board.read(|faults| faults.0.is_empty()),
         };
+        self.has_recovered.set(false);
         let source = if let Start::AfterEvent { source, .. } = start { Some(source) } else { None };
         self.board.add(index, matches!(self.schedule.steps[index].action, Action::Custom(_)), source);
         // The send cannot fail, because the player receives until the conductor is dropped.
@@ -105,9 +117,8 @@ impl Conductor<'_, '_> {
         // Without overlaps, a fault times itself, and the board is empty again when it is healed.
         let (mut during, has_overlaps) = (BTreeSet::new(), schedule.has_overlaps());
         for (wait, turn) in timeline::turns(schedule) {
-            let is_late = self.curfew.left().is_zero();
             match turn {
-                _ if is_late && during.is_empty() => break,
+                _ if self.is_late() && during.is_empty() => break,
                 Turn::Arm(_) if wait.is_zero() => {}
                 _ if during.is_empty() => drop(self.recover(wait, recovery.operations).await?),
                 _ if has_overlaps => io_thread::sleep(wait).await,
@@ -118,7 +129,7 @@ impl Conductor<'_, '_> {
                     during.remove(&index);
                     board.change(index, |entry| entry.is_released = true);
                 }
-                _ if is_late => {}
+                _ if self.is_late() => {}
                 Turn::Arm(index) => armed.borrow_mut().arm(index),
                 Turn::Begin(index) => {
                     self.begin(index, &during).await?;
@@ -126,8 +137,10 @@ impl Conductor<'_, '_> {
                 }
             }
         }
-        let healed =
-            self.recover(schedule.rest, if recovery.operations == 0 { PROGRESS } else { recovery.operations }).await?;
+        // The run ends with a full wait for progress, whatever the waits between its faults were.
+        self.has_recovered.set(false);
+        let operations = if recovery.operations == 0 { PROGRESS } else { recovery.operations };
+        let healed = self.recover(schedule.rest, operations).await?;
         armed.borrow_mut().disarm();
         let last_faults = evidence.borrow().episode();
         if let Some(faults) = last_faults {
@@ -141,8 +154,10 @@ impl Conductor<'_, '_> {
     async fn recover(&self, time: Duration, operations: usize) -> Result<Instant, Stall> {
         loop {
             self.board.until_empty().await;
-            let healed = Instant::now();
+            // The armings of triggers divide a gap into several waits, of which only the first needs progress.
+            let (healed, operations) = (Instant::now(), if self.has_recovered.get() { 0 } else { operations });
             if let Some(progress) = self.board.while_empty(self.recovery.progress(time, operations)).await {
+                self.has_recovered.set(true);
                 return progress.map(|()| healed);
             }
         }

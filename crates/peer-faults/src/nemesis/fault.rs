@@ -54,6 +54,10 @@ impl Fault {
         Self { action, is_torn: false, stops_node: false, custom, aim: Aim::Usual, lasting, event, delay }
     }
 
+    pub(super) fn role(&self) -> Option<&str> {
+        if let Aim::Fixed(Target::Role(role)) | Aim::Preferably(role) = &self.aim { Some(role) } else { None }
+    }
+
     /// Returns the name and the definition of a custom fault.
     pub(super) fn definition(&self) -> Option<(&str, Custom)> {
         let Action::Custom(name) = &self.action else { return None };

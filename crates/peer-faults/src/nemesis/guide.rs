@@ -27,7 +27,7 @@ const RARE: usize = 2;
 /// How long after its end a fault may still cause a message.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// Lines of one node with less time between them are a burst, such as that of a boot. A fault can hardly fall between
-/// them, so only the first and the last count.
+/// them, so only the last one counts.
 const BURST: Duration = Duration::from_millis(20);
 /// The least and the most bytes of the text of a trigger.
 const TEXT: (usize, usize) = (8, 80);
@@ -56,7 +56,8 @@ impl Log {
 pub(crate) struct Guide {
     /// The candidates for triggers, by their text.
     messages: BTreeMap<String, Score>,
-    faults: BTreeMap<String, Score>,
+    /// The faults, by their action and the role of their node.
+    faults: BTreeMap<(String, Option<String>), Score>,
     /// The hashes of the rare messages so far, and of their orders.
     known: HashSet<u64>,
 }
@@ -76,8 +77,8 @@ impl Score {
 }
 
 impl Guide {
-    pub(super) fn weight(&self, action: &Action) -> f64 {
-        self.faults.get(&action.configured()).copied().unwrap_or_default().weight()
+    pub(super) fn weight(&self, action: &Action, role: Option<&str>) -> f64 {
+        self.faults.get(&(action.configured(), role.map(str::to_lowercase))).copied().unwrap_or_default().weight()
     }
 
     /// Chooses an event for a trigger. The choice counts as a use, so an event that no longer occurs loses weight.
@@ -108,13 +109,12 @@ impl Guide {
         }
         for injection in injected {
             let is_fruitful = news.iter().any(|at| may_cause(injection, *at));
+            let fault = (injection.played.action.configured(), injection.roles.first().map(|role| role.to_lowercase()));
             let message = match injection.played.event() {
                 Some(Event::Line(text)) => self.messages.get_mut(text),
                 _ => None,
             };
-            for score in
-                message.into_iter().chain([self.faults.entry(injection.played.action.configured()).or_default()])
-            {
+            for score in message.into_iter().chain([self.faults.entry(fault).or_default()]) {
                 *score = Score { uses: score.uses + 1.0, news: score.news + f64::from(is_fruitful) };
             }
         }
@@ -137,7 +137,7 @@ struct Rare {
     text: String,
     rank: usize,
     at: Duration,
-    /// Whether the node printed other rare lines just before and just after it.
+    /// Whether the node printed another rare line just after it.
     is_in_burst: bool,
 }
 
@@ -156,13 +156,13 @@ fn rare(lines: &[Entry], injected: &[Injection]) -> Vec<Rare> {
         (matching.count() == 0).then_some(text)
     };
     let texts: HashMap<usize, String> = groups.iter().filter_map(|(id, group)| Some((*id, text_of(group)?))).collect();
-    let (mut rare, mut last_of_node) = (Vec::<Rare>::new(), HashMap::<usize, (usize, bool)>::new());
+    let (mut rare, mut last_of_node) = (Vec::<Rare>::new(), HashMap::new());
     for (Entry { rank, at, .. }, text) in
         lines.iter().zip(&sorted).filter_map(|(line, it)| Some((line, texts.get(&it.group)?)))
     {
-        let close = last_of_node.get(rank).copied().filter(|(last, _)| *at - rare[*last].at < BURST);
-        close.into_iter().for_each(|(last, was_close)| rare[last].is_in_burst = was_close);
-        last_of_node.insert(*rank, (rare.len(), close.is_some()));
+        if let Some(last) = last_of_node.insert(*rank, rare.len()) {
+            rare[last].is_in_burst = *at - rare[last].at < BURST;
+        }
         rare.push(Rare { text: text.clone(), rank: *rank, at: *at, is_in_burst: false });
     }
     rare
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_candidate_is_rare_follows_a_fault_and_is_not_inside_a_burst() {
+    fn a_candidate_is_rare_follows_a_fault_and_ends_its_burst() {
         let rare = [
             "100 INFO compacting the log",
             "1100 INFO n2 Won election for term 3, becoming leader",
@@ -220,7 +220,7 @@ mod tests {
         let mut guide = Guide::default();
         guide.learn(log(frequent.chain(rare.map(String::from))), &[injection("kill 0 for 1s", 1)]);
         assert!(
-            guide.messages.keys().eq(["Won election for term", "listening on port", "starting the server"]),
+            guide.messages.keys().eq(["Won election for term", "listening on port"]),
             "{:?}",
             guide.messages.keys()
         );
@@ -234,7 +234,7 @@ mod tests {
             let lines = ["1100 lost the leader".to_owned(), format!("5100 {}", later[0]), format!("5200 {}", later[1])];
             guide.learn(log(lines), &injected);
         }
-        assert!(guide.weight(&Action::Pause) == 1.0 && guide.weight(&Action::Kill) < 0.7);
+        assert!(guide.weight(&Action::Pause, None) == 1.0 && guide.weight(&Action::Kill, None) < 0.7);
         guide.learn(log(["1100 lost the leader"]), &injected);
         assert!(guide.messages["lost the leader"].weight() < guide.messages["took a snapshot"].weight());
     }

@@ -115,7 +115,16 @@ impl<'a> Player<'a> {
             coverage.excuse_triggers();
         }
         let ((cues, inbox), curfew) = (mpsc::unbounded_channel(), Deadline::after(*time_limit));
-        let conductor = Conductor { schedule, cluster, roles, recovery, board: &injector.board, cues, curfew };
+        let conductor = Conductor {
+            schedule,
+            cluster,
+            roles,
+            recovery,
+            board: &injector.board,
+            cues,
+            curfew,
+            has_recovered: Cell::default(),
+        };
         let overhear = trial.hunt.as_ref().filter(|hunt| hunt.guide.is_some()).map(|hunt| {
             |line: &str, rank, at: Instant| {
                 hunt.log.lock().add(line, rank, at.saturating_duration_since(cluster.scope.since()))

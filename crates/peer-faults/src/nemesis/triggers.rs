@@ -47,7 +47,13 @@ impl<'a> Armed<'a> {
 
     /// Removes and returns the step that a sign of the node `source` fires. A step keeps waiting while that node's last
     /// such event has a fault on the board. A custom fault also waits for any other custom fault.
-    pub(super) fn fire(&mut self, sign: Sign<'_>, source: usize, board: &Faults) -> Option<usize> {
+    pub(super) fn fire(
+        &mut self,
+        sign: Sign<'_>,
+        source: usize,
+        board: &Faults,
+        can_hit: impl Fn(&Step) -> bool,
+    ) -> Option<usize> {
         let position = self.waiting.iter().position(|(index, pattern)| {
             let step = &self.steps[*index];
             let matches = match (sign, step.event(), pattern) {
@@ -56,6 +62,7 @@ impl<'a> Armed<'a> {
                 _ => false,
             };
             matches
+                && can_hit(step)
                 && !board.0.iter().any(|(other, entry)| {
                     entry.source == Some(source) && self.steps[*other].event() == step.event()
                         || entry.is_custom && matches!(step.action, Action::Custom(_))
@@ -117,7 +124,7 @@ mod tests {
         let (mut armed, won) = (armed(&steps), Sign::Line("n1: Won election"));
         let others = [Sign::Line("won wal/1"), Sign::Sync("Won".as_ref()), Sign::Sync("wal/1/2".as_ref())];
         let signs = others.into_iter().chain([won, Sign::Sync("wal/1".as_ref()), won, won]);
-        let fired: Vec<_> = signs.map(|sign| armed.fire(sign, 0, &Faults::default())).collect();
+        let fired: Vec<_> = signs.map(|sign| armed.fire(sign, 0, &Faults::default(), |_| true)).collect();
         assert_eq!(fired, [None, None, None, Some(0), Some(2), Some(1), None]);
     }
 
@@ -125,7 +132,7 @@ mod tests {
     fn a_later_step_replaces_only_those_with_its_event() {
         let steps = steps("kill it for 1s when a\nkill it for 1s when b\nwait 1s\nkill it for 1s when a");
         let mut armed = armed(&steps);
-        let fired = ["a", "a", "b"].map(|line| armed.fire(Sign::Line(line), 0, &Faults::default()));
+        let fired = ["a", "a", "b"].map(|line| armed.fire(Sign::Line(line), 0, &Faults::default(), |_| true));
         assert_eq!(fired, [Some(2), None, Some(1)]);
     }
 
@@ -133,7 +140,7 @@ mod tests {
     fn a_step_waits_for_the_same_node_and_for_another_custom_fault() {
         let steps = steps("custom x it for 1s when a\npause it for 1s when a\ncustom x it for 1s when b");
         let (mut armed, board) = (armed(&steps), Board::default());
-        let mut fire = |line, source| board.read(|faults| armed.fire(Sign::Line(line), source, faults));
+        let mut fire = |line, source| board.read(|faults| armed.fire(Sign::Line(line), source, faults, |_| true));
         board.add(fire("a", 0).unwrap(), true, Some(0));
         assert_eq!([fire("a", 0), fire("b", 1), fire("a", 1)], [None, None, Some(1)]);
         board.remove(0);

@@ -12,10 +12,13 @@ use super::dice::Dice;
 use super::fault::{Aim, Fault};
 use super::guide::Guide;
 use super::menu::{GAPS, LASTING, Menu};
-use super::schedule::{Action, Target};
+use super::schedule::{Action, Schedule, Step, Target};
 
 /// What a round chooses from where the test has left the default: from an instant restart to a long outage.
-const LASTINGS: [Range<Duration>; 4] = [millis(0, 300), LASTING, LASTING, millis(2000, 4000)];
+const LASTINGS: [Range<Duration>; 4] = [BRIEF, LASTING, LASTING, millis(2000, 4000)];
+const BRIEF: Range<Duration> = millis(0, 300);
+/// After this time, an episode takes no further faults. A cluster without any rest accepts no writes that it could lose.
+const EPISODE: Duration = Duration::from_secs(5);
 const SHORT_GAPS: Range<Duration> = millis(0, 200);
 const DELAYS: [Range<Duration>; 4] = [millis(0, 0), millis(0, 10), millis(0, 50), millis(0, 300)];
 
@@ -23,8 +26,49 @@ const fn millis(from: u64, to: u64) -> Range<Duration> {
     Duration::from_millis(from)..Duration::from_millis(to)
 }
 
-/// Returns the menu of one round. Without a guide, the seed alone decides it.
-pub(super) fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
+/// Returns the schedule of one round. Without a guide, the seed alone decides it.
+pub(super) fn draw(
+    menu: &Menu,
+    seed: u64,
+    duration: Duration,
+    guide: Option<&mut Guide>,
+    check: impl Fn(&Step) -> Result<(), String>,
+) -> Result<Schedule, String> {
+    let varied = varied(menu, seed, guide);
+    let (mut schedule, _) = varied.draw(seed, duration, check)?;
+    let kind = |action: &Action| match action {
+        Action::TornPowerOff(_) => Action::PowerOff.configured(),
+        action => action.configured(),
+    };
+    let has_lanes = menu.lanes.iter().filter(|lane| lane.iter().any(|fault| fault.event.is_none())).count() > 1;
+    let destructive = menu.lanes.iter().flatten().filter(|fault| !has_lanes && !menu.may_overlap(fault));
+    let destructive: Vec<String> = destructive.map(|fault| kind(&fault.action)).collect();
+    let gap = varied.gaps.map(|gaps| gaps.start).unwrap_or_default();
+    add_rests(&mut schedule.steps, gap, |step| destructive.contains(&kind(&step.action)));
+    Ok(schedule)
+}
+
+/// Postpones steps until `gap` after their episode: those that would prolong a long episode beyond its first fault, and
+/// each second destructive one.
+fn add_rests(steps: &mut [Step], gap: Duration, is_destructive: impl Fn(&Step) -> bool) {
+    let ([mut shift, mut closes, mut end], mut has_destructive) = ([Duration::ZERO; 3], false);
+    for step in steps {
+        step.at += shift;
+        if step.trigger.is_some() {
+            continue;
+        }
+        if step.at < end && step.at >= closes || step.at < end + gap && has_destructive && is_destructive(step) {
+            shift += end + gap - step.at;
+            step.at = end + gap;
+        }
+        if step.at >= end {
+            (closes, has_destructive) = (step.end().max(step.at + EPISODE), false);
+        }
+        (end, has_destructive) = (end.max(step.end()), has_destructive || is_destructive(step));
+    }
+}
+
+fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
     let mut round = Round { menu, dice: Dice::new(!seed), guide };
     let mut lanes: Vec<Vec<Fault>> = menu.lanes.iter().map(|lane| round.mix(lane)).collect();
     let listed: Vec<&Fault> = menu.lanes.iter().flatten().collect();
@@ -34,7 +78,7 @@ pub(super) fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu 
         if round.dice.happens(0.5) {
             lanes.push(round.mix(&spares.iter().copied().cloned().collect::<Vec<_>>()));
         }
-        let count = round.dice.below(3);
+        let count = round.dice.below(4);
         lanes.push((0..count).filter_map(|_| round.trigger(&spares)).collect());
     }
     let may_hurry = menu.gaps.is_none() && listed.iter().all(|fault| menu.may_overlap(fault));
@@ -66,7 +110,7 @@ impl Round<'_> {
     }
 
     fn weight(&self, fault: &Fault) -> f64 {
-        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&fault.action))
+        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&fault.action, fault.role()))
     }
 
     /// Chooses for how long the fault lasts in this round.
@@ -74,6 +118,8 @@ impl Round<'_> {
         let lasting = match fault.lasting.as_ref().or(self.menu.lasting.as_ref()) {
             Some(range) => self.part_of(range),
             None if fault.custom.is_some() => self.part_of(&LASTING),
+            // Nothing happens while all nodes are down.
+            None if matches!(fault.action, Action::Kill | Action::PowerOff) && self.menu.hits_all(fault) => BRIEF,
             None => self.dice.take(&mut LASTINGS.to_vec()),
         };
         fault.clone().lasting(lasting)
@@ -96,14 +142,17 @@ impl Round<'_> {
 }
 
 impl Menu {
-    /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
-    fn may_overlap(&self, fault: &Fault) -> bool {
-        let hits_all = |other: &&Fault| match other.aim {
+    fn hits_all(&self, fault: &Fault) -> bool {
+        match fault.aim {
             Aim::Fixed(Target::All) => true,
             Aim::Any(count) => count == self.nodes,
             _ => self.nodes == 1,
-        };
-        let mut of_all = self.lanes.iter().flatten().filter(hits_all);
+        }
+    }
+
+    /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
+    fn may_overlap(&self, fault: &Fault) -> bool {
+        let mut of_all = self.lanes.iter().flatten().filter(|other| self.hits_all(other));
         match fault.action {
             Action::Damage { .. } | Action::Custom(_) => false,
             Action::Kill => of_all.any(|other| matches!(other.action, Action::Kill | Action::PowerOff)),
@@ -120,11 +169,11 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::nemesis::schedule::{Schedule, Step};
+    use crate::nemesis::file::parse;
 
     fn rounds(faults: &[Fault], times: Option<Range<Duration>>) -> impl Iterator<Item = Schedule> {
         let menu = Menu { lanes: vec![faults.to_vec()], lasting: times.clone(), gaps: times, nodes: 3 };
-        (0..200).map(move |seed| varied(&menu, seed, None).draw(seed, Duration::from_secs(20), |_| Ok(())).unwrap().0)
+        (0..200).map(move |seed| draw(&menu, seed, Duration::from_secs(20), None, |_| Ok(())).unwrap())
     }
 
     fn overlap(schedule: &Schedule, actions: [Action; 2]) -> bool {
@@ -156,6 +205,30 @@ mod tests {
         assert!(kills(&[Fault::kill(), Fault::power_off().of_all()]));
         let losses = [Action::PowerOff, Action::PowerOff];
         assert!(!rounds(&[Fault::power_off(), Fault::kill().of_all()], None).any(|it| overlap(&it, losses.clone())));
+    }
+
+    /// Returns the faults of each episode.
+    fn episodes(schedule: &Schedule) -> Vec<Vec<&Step>> {
+        let mut episodes: Vec<Vec<&Step>> = Vec::new();
+        for step in &schedule.steps {
+            match episodes.last_mut().filter(|last| last.iter().any(|other| step.at < other.end())) {
+                Some(last) => last.push(step),
+                None => episodes.push(vec![step]),
+            }
+        }
+        episodes
+    }
+
+    #[test]
+    fn the_cluster_recovers_after_a_few_seconds_and_between_destructive_faults() {
+        for round in rounds(&[Fault::kill(), Fault::power_off().torn(), Fault::partition(), Fault::pause()], None) {
+            for episode in episodes(&round) {
+                let is_destructive = |step: &&&Step| ![Action::Partition, Action::Pause].contains(&step.action);
+                assert!(episode.iter().filter(is_destructive).count() <= 1, "{round}");
+                assert!(episode.iter().all(|step| step.at < episode[0].at + EPISODE), "{round}");
+            }
+            assert_eq!(parse(&round.to_string(), |_| Ok(())), Ok(round));
+        }
     }
 
     #[test]

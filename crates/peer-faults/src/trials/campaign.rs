@@ -20,6 +20,7 @@ use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::diag::caveat::Doubt;
 
+use super::cause::Cause;
 use super::evidence::add_replay;
 use super::rerun::{Ran, SHRUNK_FILE, Voice, discard};
 use super::tally::{Round, Tally};
@@ -44,7 +45,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     if attempting.test.should_panic != ShouldPanic::No {
         rounds.fitness.get_or_init(|| Err("it expects a panic"));
     }
-    let mut expected = None;
+    let mut expected = Expected::default();
     let ordinary = thread::scope(|threads| {
         // If a thread cannot start, the campaign has fewer rounds at once.
         let _ = thread::Builder::new().spawn_scoped(threads, || {
@@ -57,13 +58,14 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         let _no_nemesis = NoNemesis(&rounds.fitness);
         let first = Ran::new(attempting, Trial { hunt: Some(rounds.hunt(true)), ..Trial::default() }, Voice::Loud);
         let Some(&Ok(seed)) = rounds.fitness.get() else { return Some(first) };
-        expected = first.trial.plan.get().map(|plan| (plan.schedule.triggers(), first.policy));
+        let triggers = first.trial.plan.get().map(|plan| plan.schedule.triggers()).unwrap_or_default();
+        expected = Expected { triggers, policy: first.policy, has_time: rounds.since.elapsed() < harness.limit / 2 };
         rounds.add(first, 1);
         (harness.release)();
         rounds.work(seed);
         None
     });
-    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(expected.unwrap_or_default())) };
+    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(expected)) };
     if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
         attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
     }
@@ -92,6 +94,15 @@ struct Rounds<'a> {
     fired: Mutex<BTreeSet<String>>,
     /// Held while a round waits for slots, so that each test waits with only one round.
     turn: Mutex<()>,
+}
+
+/// What the first round has shown about the test.
+#[derive(Default)]
+struct Expected {
+    triggers: BTreeSet<String>,
+    policy: Policy,
+    /// Whether the campaign is long enough for a second round.
+    has_time: bool,
 }
 
 struct Last {
@@ -132,6 +143,12 @@ impl Rounds<'_> {
     /// Counts a round that has ended.
     fn add(&self, mut ran: Ran, round: u32) {
         let attempting = &self.harness.attempting;
+        // A round may have so many faults that few operations succeed. That is no defect of the system.
+        let is_inconclusive = round > 1 && ran.cause == Some(Cause::Inconclusive);
+        if let Some(problem) = ran.outcome.attempt.problem.as_ref().filter(|_| is_inconclusive) {
+            let why = problem.message().lines().next().unwrap_or_default();
+            ran.notes.push(Note::Caveat(format!("round {round} of the campaign was inconclusive: {why}")));
+        }
         for note in std::mem::take(&mut ran.notes) {
             match &note {
                 Note::Caveat(text) | Note::Problem(text) if !self.tally.lock().warn(text) => {}
@@ -147,11 +164,12 @@ impl Rounds<'_> {
         }
         self.fired.lock().extend(injected.iter().filter_map(|injection| injection.trigger()));
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
-        self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed: ran.cause.is_some() });
-        if ran.cause.is_some() {
-            self.failed(ran, round, true)
-        } else {
-            self.stand_in(ran)
+        let has_failed = ran.cause.is_some() && !is_inconclusive;
+        self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed });
+        match &ran.cause {
+            Some(_) if is_inconclusive => discard(ran.outcome, attempting),
+            Some(_) => self.failed(ran, round),
+            None => self.stand_in(ran),
         }
         self.publish(State::Running);
     }
@@ -166,7 +184,7 @@ impl Rounds<'_> {
     }
 
     /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
-    fn failed(&self, mut ran: Ran, round: u32, may_shrink: bool) {
+    fn failed(&self, mut ran: Ran, round: u32) {
         let (attempting, seed) = (&self.harness.attempting, ran.trial.seed.get().copied().or(ran.trial.round_seed));
         let (mut tally, shrinking) = (self.tally.lock(), ran.shrinking());
         let found =
@@ -180,12 +198,11 @@ impl Rounds<'_> {
         drop(tally);
         self.publish(State::Running);
         let limit = match shrink_limit() {
-            Ok(None) if setting::text("PEER_SHRINK").is_none() => SHRINK.min(self.harness.limit / 4),
-            limit => limit.ok().flatten().unwrap_or_default(),
+            Ok(None) if setting::text("PEER_SHRINK").is_none() => Some(SHRINK.min(self.harness.limit / 4)),
+            limit => limit.ok().flatten(),
         };
-        let limit = limit.min(self.time_left());
-        let Some(shrinking) = shrinking.filter(|_| may_shrink && !limit.is_zero()) else { return };
-        let shrunk = shrinking.run(attempting, limit, &drop, &mut |other| self.failed(other, round, false));
+        let Some((shrinking, limit)) = shrinking.zip(limit) else { return };
+        let shrunk = shrinking.run(attempting, limit.min(self.time_left()), &drop);
         attempting.note(Note::Campaign(format!("the finding of round {round}: {}", shrunk.summary())));
         let shrunk = Shrunk { file: SHRUNK_FILE, summary: shrunk.summary(), schedule: shrunk.schedule.to_string() };
         self.tally.lock().summary.findings[index].shrunk = Some(shrunk);
@@ -199,14 +216,18 @@ impl Rounds<'_> {
         summary.line()
     }
 
-    /// Reports the campaign's result, unless its findings are its results. The test lists the `triggers`, and has this
-    /// `policy`.
-    fn end(&self, (triggers, policy): (BTreeSet<String>, Policy)) -> TestVerdict {
+    /// Reports the campaign's result, unless its findings are its results.
+    fn end(&self, Expected { triggers, policy, has_time }: Expected) -> TestVerdict {
         let attempting = &self.harness.attempting;
         let (last, is_whole) = (self.last.lock().take(), self.time_left().is_zero());
         let fired = std::mem::take(&mut *self.fired.lock());
         let unfired = triggers.difference(&fired).filter(|_| !policy.allows(Warning::Fault));
-        let lines: Vec<_> = unfired.map(|fault| Doubt::TriggerNotFired(fault.clone()).to_string()).collect();
+        let mut lines: Vec<_> = unfired.map(|fault| Doubt::TriggerNotFired(fault.clone()).to_string()).collect();
+        if is_whole && has_time && self.begun.load(Ordering::Relaxed) == 1 && !policy.allows(Warning::Fault) {
+            lines.push(
+                "the campaign had only one round, because other tests held the node slots; raise PEER_JOBS".into(),
+            );
+        }
         lines.iter().for_each(|line| _ = self.tally.lock().warn(line));
         let is_interrupted = last.as_ref().is_some_and(|last| last.verdict == TestVerdict::Interrupted);
         let summary = self.publish(if is_whole && !is_interrupted { State::Over } else { State::Stopped });

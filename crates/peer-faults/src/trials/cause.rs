@@ -8,7 +8,10 @@ use peer_report::cause::first_cause::{Class, Finding};
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
 use peer_report::verdict::TestVerdict;
-use peer_runtime::api::incident::{Incident, Judged};
+use peer_runtime::api::incident::Incident;
+
+use crate::history::Verdict;
+use crate::nemesis::Trial;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Cause {
@@ -17,6 +20,10 @@ pub(super) enum Cause {
     /// A node went down with this status, at an unknown place.
     Exit(String),
     InvalidHistory,
+    /// The check of a history was vacuous or undecided.
+    Inconclusive,
+    /// Strict mode has forbidden warnings. The text is equal for the same kinds of warnings.
+    Warned(String),
     InTest {
         verdict: TestVerdict,
         location: Option<Location>,
@@ -27,19 +34,21 @@ pub(super) enum Cause {
 }
 
 impl Cause {
-    /// The histories of the attempt must have been added to it. `crash` is the incident that has ended the nemesis.
-    pub(super) fn of(attempt: &Attempt, verdict: TestVerdict, crash: Option<&Judged>) -> Self {
-        let problem = attempt.problem.as_ref();
+    /// The histories of the attempt must have been added to it.
+    pub(super) fn of(attempt: &Attempt, verdict: TestVerdict, trial: &Trial) -> Self {
+        let (problem, crash) = (attempt.problem.as_ref(), trial.crash.get());
         let diagnosis = attempt.diagnosis().cause.filter(|cause| cause.class() == Class::Proof);
         let proof = diagnosis.as_ref().and_then(|cause| cause.head());
         let site = proof.and_then(|proof| Some(proof.sites().first()?.1.clone()));
         if let Some(location) = site.or_else(|| crash?.location()).or_else(|| named_in_node(attempt)) {
             return Self::InNode(location);
         }
-        match (crash.map(|crash| &crash.incident), proof) {
-            (Some(Incident::Exit(exit)), _) => Self::Exit(exit.ending.exit.to_string()),
-            (_, Some(Finding::Exit(exit))) => Self::Exit(exit.status.clone()),
+        match (crash.map(|crash| &crash.incident), proof, problem) {
+            (Some(Incident::Exit(exit)), ..) => Self::Exit(exit.ending.exit.to_string()),
+            (_, Some(Finding::Exit(exit)), _) => Self::Exit(exit.status.clone()),
             _ if !attempt.bundle.violation.headline.is_empty() => Self::InvalidHistory,
+            (.., Some(Problem::Warned { hint, .. })) => Self::Warned(hint.clone()),
+            (.., Some(problem)) if is_inconclusive(problem, trial) => Self::Inconclusive,
             _ => Self::InTest {
                 verdict,
                 location: problem.and_then(Problem::location).cloned(),
@@ -47,6 +56,13 @@ impl Cause {
             },
         }
     }
+}
+
+fn is_inconclusive(problem: &Problem, trial: &Trial) -> bool {
+    trial.histories.lock().iter().filter_map(|history| history.checked()).any(|checked| match &checked.verdict {
+        Verdict::Vacuous(why) | Verdict::Undecided(why) => problem.message().contains(why),
+        _ => false,
+    })
 }
 
 /// Returns the location in a node that the failure itself names, if it is that node's panic or crash.

@@ -9,7 +9,6 @@ use peer_base::util::setting;
 use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{Attempting, Run};
-use peer_report::problem::Problem;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::scope::progress::Printer;
@@ -79,7 +78,7 @@ impl Ran {
             verdict => verdict,
         };
         let file = verdict.fails().then(|| add_trial(&mut outcome, &trial)).flatten();
-        let cause = verdict.fails().then(|| Cause::of(&outcome.attempt, verdict.clone(), trial.crash.get()));
+        let cause = verdict.fails().then(|| Cause::of(&outcome.attempt, verdict.clone(), &trial));
         Self { trial, outcome, verdict, policy, notes: notes.take(), cause, file }
     }
 
@@ -88,8 +87,8 @@ impl Ran {
         // If the checker has found a wrong reply, the faults after it are innocent.
         let wrong = self.outcome.attempt.bundle.violation.rows.iter().find(|row| row.kind == SpanKind::Wrong);
         let (schedule, suspects) = self.trial.played(wrong.map_or(Duration::MAX, |wrong| wrong.end))?;
-        let is_warning = matches!(self.outcome.attempt.problem, Some(Problem::Warned { .. }));
-        let voice = if is_warning { Voice::Quiet } else { Voice::Lenient };
+        let is_about_faults = self.cause == Some(Cause::Warned(Warning::hint(&[Warning::Fault])));
+        let voice = if is_about_faults { Voice::Quiet } else { Voice::Lenient };
         Some(Shrinking { schedule, suspects, cause: self.cause.clone()?, seed: self.trial.seed.get().copied(), voice })
     }
 
@@ -107,12 +106,7 @@ impl Ran {
             let progress = |text| attempting.note(Note::Progress(text));
             let (faults, time) = (shrinking.schedule.brief(), humantime::format_duration(limit));
             progress(format!("failed with {faults}; shrinking for up to {time}"));
-            let mut others = Vec::new();
-            let shrunk = shrinking.run(attempting, limit, &progress, &mut |other| {
-                let is_new = !others.contains(&other.cause) && others.len() < OTHER_FAILURES;
-                others.extend(is_new.then(|| other.cause.clone()));
-                if is_new { other.keep_aside(attempting) } else { discard(other.outcome, attempting) }
-            });
+            let shrunk = shrinking.run(attempting, limit, &progress);
             let steps: String = shrunk.schedule.steps.iter().map(|step| format!("\n  {step}")).collect();
             self.outcome.attempt.comments.push(shrunk.summary() + &steps);
             attach(&mut self.outcome, SHRUNK_FILE, &shrunk.schedule);
@@ -159,20 +153,11 @@ pub(super) struct Shrinking {
 }
 
 impl Shrinking {
-    /// `progress` gets a line for each run, and `on_other` each run that fails with another cause.
-    pub(super) fn run(
-        &self,
-        attempting: &Attempting<'_>,
-        limit: Duration,
-        progress: &dyn Fn(String),
-        on_other: &mut dyn FnMut(Ran),
-    ) -> Shrunk {
-        shrink::shrink(
-            &self.schedule,
-            self.suspects,
-            limit,
-            &mut Rerun { failure: self, attempting, progress, on_other },
-        )
+    /// `progress` gets a line for each run. A run that fails with another cause leaves a bundle, but no result: the test
+    /// may rightly fail without its faults.
+    pub(super) fn run(&self, attempting: &Attempting<'_>, limit: Duration, progress: &dyn Fn(String)) -> Shrunk {
+        let mut rerun = Rerun { failure: self, attempting, progress, others: Vec::new() };
+        shrink::shrink(&self.schedule, self.suspects, limit, &mut rerun)
     }
 }
 
@@ -180,7 +165,8 @@ struct Rerun<'a> {
     failure: &'a Shrinking,
     attempting: &'a Attempting<'a>,
     progress: &'a dyn Fn(String),
-    on_other: &'a mut dyn FnMut(Ran),
+    /// The other causes that have a bundle.
+    others: Vec<Cause>,
 }
 
 impl Subject for Rerun<'_> {
@@ -198,10 +184,10 @@ impl Subject for Rerun<'_> {
             None => (false, "passed"),
         };
         (self.progress)(format!("shrinking: {}, {label}: {result}", schedule.brief()));
-        if ran.cause.is_some() && !fails {
-            (self.on_other)(ran)
-        } else {
-            discard(ran.outcome, attempting)
+        let is_new = |other: &Cause| !fails && !self.others.contains(other) && self.others.len() < OTHER_FAILURES;
+        match ran.cause.clone().filter(is_new) {
+            Some(other) => (self.others.push(other), ran.keep_aside(attempting)).1,
+            None => discard(ran.outcome, attempting),
         }
         Some(fails)
     }

@@ -1,8 +1,7 @@
 //! Counts the results of a run, and sends them to the reports.
 
 use std::collections::HashSet;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
@@ -10,7 +9,7 @@ use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::scope::Scope;
 
 use crate::declare::Test;
-use crate::event::{Event, EventSink, Running, Summary, UnitKind};
+use crate::event::{Event, EventSink, Summary, UnitKind};
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::running;
 
@@ -44,10 +43,7 @@ impl<'a> Results<'a> {
     }
 
     pub(super) fn started(&self, name: &str, kind: UnitKind, scope: &Scope, attempt: u32) {
-        let running = Running { name: name.to_owned(), kind, since: Instant::now(), scope: scope.clone() };
-        let running = Arc::new(running);
-        running::set_attempt(&running);
-        self.sink.send(Event::UnitStarted { running, attempt });
+        self.sink.send(Event::UnitStarted { running: running::set_attempt(name, kind, scope), attempt });
     }
 
     pub(super) fn hook_passed(&self, path: &str) {

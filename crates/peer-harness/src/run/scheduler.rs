@@ -22,7 +22,7 @@ use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
 use super::hooks::{Hooks, Open, Refusal};
 use super::lasting::Lasting;
-use super::nemesis::{self, Attempting, Campaigning, Ended};
+use super::nemesis::{self, Attempting, Campaigning, Ended, Run};
 use super::options::Options;
 use super::permits::{Limiter, Permit};
 use super::results::Results;
@@ -319,17 +319,11 @@ impl Scheduler<'_> {
         let mut around = context.surroundings.clone();
         around.limit = test.timetrap.map_or(around.limit, |limit| attempt::scaled(limit, self.options.factor));
         let is_pointless = || context.crashed().is_some() || self.cancel.is_interrupted() || self.has_failed_fast();
-        let attempting = Attempting {
-            test,
-            sink: self.sink,
-            is_pointless: &is_pointless,
-            announce: &|scope| self.results.started(&name, UnitKind::Test, scope, 1),
-            run: &|run| attempt::run(test, &around, self.show(&name), self.cancel, run),
-        };
-        let mut first = match self.campaign(attempting, context, (&permit, is_sequence)) {
-            Some(Ended::Campaign(verdict)) => return verdict,
-            Some(Ended::Ordinary(first)) => Some(*first),
-            None => None,
+        let run = |run: Run<'_>| {
+            // A run that is not announced, such as a round of a campaign, still shows its nodes on SIGQUIT.
+            let on_start =
+                |scope: &Scope| (running::set_attempt(&name, UnitKind::Test, scope), (run.on_start)(scope)).1;
+            attempt::run(test, &around, self.show(&name), self.cancel, Run { on_start: &on_start, ..run })
         };
         let mut total = TestVerdict::Passed;
         for own_round in 1..=test.repeat.rounds {
@@ -342,12 +336,24 @@ impl Scheduler<'_> {
                 let finished = Finished::new(&name, Subject::Test(test), verdict, vec![outcome]);
                 self.sink.send(Event::Retried(Box::new(finished.in_round(round, rounds))));
             };
+            let before = context.round.map_or(0, |(round, _)| (round - 1).saturating_mul(test.repeat.rounds));
+            let (overall_round, mut of_campaign) = (before.saturating_add(own_round), None);
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let announce = &|scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
-                let before = context.round.map_or(0, |(round, _)| (round - 1).saturating_mul(test.repeat.rounds));
-                let attempting = Attempting { announce, ..attempting };
-                first.take().unwrap_or_else(|| nemesis::attempt(&attempting, before.saturating_add(own_round)))
+                let attempting = Attempting { test, sink: self.sink, is_pointless: &is_pointless, announce, run: &run };
+                // A retry gets the campaign if the attempts before it have failed without reaching their nemesis.
+                match (overall_round == 1)
+                    .then(|| self.campaign(attempting, &context.limiter, (&permit, is_sequence)))
+                    .flatten()
+                {
+                    Some(Ended::Campaign(verdict)) => (of_campaign = Some(verdict), AttemptOutcome::default()).1,
+                    Some(Ended::Ordinary(outcome)) => *outcome,
+                    None => nemesis::attempt(&attempting, overall_round),
+                }
             });
+            if let Some(verdict) = of_campaign {
+                return verdict;
+            }
             let init_failed = matches!(last.attempt.problem, Some(Problem::Init { .. }));
             attempts.push(self.results.report_init(last, verdict.fails()));
             let mut tally = Tally::default();
@@ -364,17 +370,17 @@ impl Scheduler<'_> {
         total
     }
 
-    /// Offers the test a campaign, if the run asks for one. A repeated group has it only in its first round.
+    /// Offers the test a campaign, if the run asks for one.
     fn campaign(
         &self,
         attempting: Attempting<'_>,
-        Context { limiter, round, .. }: &Context,
+        limiter: &Limiter,
         (permit, is_sequence): (&Mutex<Option<Arc<Permit>>>, bool),
     ) -> Option<Ended> {
-        let (test, is_first) = (attempting.test, round.is_none_or(|(round, _)| round == 1));
+        let test = attempting.test;
         nemesis::campaign(&Campaigning {
             attempting,
-            limit: self.options.campaign.filter(|_| is_first && test.repeat.rounds > 0)?,
+            limit: self.options.campaign?,
             parallel: if is_sequence { 1 } else { limiter.room_for(weight(test)) },
             release: &|| drop(permit.lock().take()),
             acquire: &|| Some(Box::new(limiter.acquire(weight(test), &mut |_| {})?)),
