@@ -1,8 +1,11 @@
 //! Learns from the rounds of a campaign which log messages make good triggers, and which faults lead somewhere new.
 //!
-//! A message is a candidate if it is rare and follows faults, as the messages of an election or a recovery do. A fault
-//! has led somewhere new if a rare message, or an order of two such messages, appears for the first time while it is in
-//! effect or just after it. Faults and triggers are then chosen in proportion to how often they have done that.
+//! A message is a candidate if it is rare and follows faults, as the messages of an election or a recovery do. The best
+//! candidates appear in most rounds, but seldom in each. A round with a trigger also gets a fault that its message has
+//! followed.
+//!
+//! A fault has led somewhere new if a rare message, or an order of two such messages, appears for the first time while it
+//! is in effect or just after it. The chances of faults and triggers grow with how often they have done that.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -33,6 +36,8 @@ const BURST: Duration = Duration::from_millis(20);
 const TEXT: (usize, usize) = (8, 80);
 /// Each round keeps this share of the earlier scores, because what was new becomes familiar.
 const MEMORY: f64 = 0.95;
+/// A candidate makes room for another when its count of rounds has faded to this.
+const FORGOTTEN: f64 = 0.05;
 
 /// The first lines that the nodes have printed in one round.
 #[derive(Default)]
@@ -55,11 +60,42 @@ impl Log {
 #[derive(Default)]
 pub(crate) struct Guide {
     /// The candidates for triggers, by their text.
-    messages: BTreeMap<String, Score>,
-    /// The faults, by their action and the role of their node.
-    faults: BTreeMap<(String, Option<String>), Score>,
+    messages: BTreeMap<String, Message>,
+    faults: BTreeMap<Kind, Score>,
     /// The hashes of the rare messages so far, and of their orders.
     known: HashSet<u64>,
+}
+
+/// The action of a fault, and the role of its node.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Kind(String, Option<String>);
+
+impl Kind {
+    pub(super) fn new(action: &Action, role: Option<&str>) -> Self {
+        Self(action.configured(), role.map(str::to_lowercase))
+    }
+
+    fn of(injection: &Injection) -> Self {
+        Self::new(&injection.played.action, injection.roles.first().map(String::as_str))
+    }
+}
+
+#[derive(Default)]
+struct Message {
+    score: Score,
+    /// In how many rounds and lines it has appeared, and how many of those lines have ended a burst.
+    rounds: f64,
+    lines: f64,
+    ends: f64,
+    /// How often it has followed each kind of fault that had no trigger.
+    causes: BTreeMap<Kind, f64>,
+}
+
+impl Message {
+    fn weight(&self) -> f64 {
+        let (seldom, is_last) = (self.rounds / self.lines, self.ends / self.lines);
+        self.score.weight() * self.rounds * seldom * is_last
+    }
 }
 
 /// How often something was used, and how often it has led somewhere new.
@@ -70,6 +106,10 @@ struct Score {
 }
 
 impl Score {
+    fn add(&mut self, is_new: bool) {
+        *self = Self { uses: self.uses + 1.0, news: self.news + f64::from(is_new) };
+    }
+
     /// Between 0 and 1. What was never used has the full weight.
     fn weight(self) -> f64 {
         (self.news + 1.0) / (self.uses + 1.0)
@@ -77,46 +117,70 @@ impl Score {
 }
 
 impl Guide {
-    pub(super) fn weight(&self, action: &Action, role: Option<&str>) -> f64 {
-        self.faults.get(&(action.configured(), role.map(str::to_lowercase))).copied().unwrap_or_default().weight()
+    pub(super) fn weight(&self, fault: &Kind) -> f64 {
+        self.faults.get(fault).copied().unwrap_or_default().weight()
     }
 
-    /// Chooses an event for a trigger. The choice counts as a use, so an event that no longer occurs loses weight.
-    pub(super) fn event(&mut self, dice: &mut Dice) -> Option<Event> {
-        let chosen = dice.weighted(self.messages.values().map(|score| score.weight()))?;
-        let (text, score) = self.messages.iter_mut().nth(chosen)?;
-        score.uses += 1.0;
-        Some(Event::Line(text.clone()))
+    /// Chooses the text of a trigger. The choice counts as a use, so a message that no longer appears loses weight.
+    pub(super) fn text(&mut self, dice: &mut Dice) -> Option<String> {
+        let chosen = dice.weighted(self.messages.values().map(Message::weight))?;
+        let (text, message) = self.messages.iter_mut().nth(chosen)?;
+        message.score.add(false);
+        Some(text.clone())
+    }
+
+    /// Returns how often the message with this text has followed such a fault, for each use of that fault.
+    pub(super) fn follows(&self, text: &str, fault: &Kind) -> f64 {
+        let followed = self.messages.get(text).and_then(|message| message.causes.get(fault));
+        followed.zip(self.faults.get(fault)).map_or(0.0, |(followed, score)| followed / (score.uses + 1.0))
     }
 
     pub(crate) fn learn(&mut self, Log(mut lines): Log, injected: &[Injection]) {
-        for score in self.messages.values_mut().chain(self.faults.values_mut()) {
-            *score = Score { uses: score.uses * MEMORY, news: score.news * MEMORY };
-        }
+        self.fade();
         lines.sort_by_key(|line| line.at);
-        let (mut news, mut previous) = (Vec::new(), None::<(String, usize)>);
-        for Rare { text, rank, at, is_in_burst } in rare(&lines, injected) {
-            let order = previous.as_ref().filter(|_| !is_in_burst).map(|(earlier, of)| (earlier, *of == rank));
-            if self.is_new(&text) | order.is_some_and(|order| self.is_new((order, &text))) {
-                news.push(at);
+        let rare = rare(&lines, injected);
+        self.count(&rare, injected);
+        let (mut news, mut previous) = (Vec::new(), None);
+        for Rare { text, rank, at, is_in_burst } in &rare {
+            let order = previous.filter(|_| !is_in_burst).map(|(earlier, of)| (earlier, of == rank, text));
+            if self.is_new(text) | order.is_some_and(|order| self.is_new(order)) {
+                news.push(*at);
             }
-            if !is_in_burst {
-                if self.messages.len() < CANDIDATES {
-                    self.messages.entry(text.clone()).or_default();
-                }
-                previous = Some((text, rank));
-            }
+            previous = (!is_in_burst).then_some((text, rank)).or(previous);
         }
         for injection in injected {
-            let is_fruitful = news.iter().any(|at| may_cause(injection, *at));
-            let fault = (injection.played.action.configured(), injection.roles.first().map(|role| role.to_lowercase()));
-            let message = match injection.played.event() {
-                Some(Event::Line(text)) => self.messages.get_mut(text),
-                _ => None,
-            };
-            for score in message.into_iter().chain([self.faults.entry(fault).or_default()]) {
-                *score = Score { uses: score.uses + 1.0, news: score.news + f64::from(is_fruitful) };
+            let is_new = news.iter().any(|at| may_cause(injection, *at));
+            self.faults.entry(Kind::of(injection)).or_default().add(is_new);
+            if let Some(Event::Line(text)) = injection.played.event() {
+                self.messages.get_mut(text).into_iter().for_each(|message| message.score.add(is_new));
             }
+        }
+    }
+
+    fn fade(&mut self) {
+        for Message { score: Score { uses, news }, rounds, lines, ends, causes } in self.messages.values_mut() {
+            [uses, news, rounds, lines, ends].into_iter().chain(causes.values_mut()).for_each(|count| *count *= MEMORY);
+        }
+        self.messages.retain(|_, message| message.rounds > FORGOTTEN);
+        self.faults.values_mut().flat_map(|Score { uses, news }| [uses, news]).for_each(|count| *count *= MEMORY);
+    }
+
+    /// Adds the rare lines of a round to the candidates.
+    fn count(&mut self, rare: &[Rare], injected: &[Injection]) {
+        let ending = rare.iter().filter(|line| !line.is_in_burst).map(|line| &line.text);
+        for text in ending {
+            if self.messages.len() < CANDIDATES {
+                self.messages.entry(text.clone()).or_default();
+            }
+        }
+        let mut seen = HashSet::new();
+        for Rare { text, at, is_in_burst, .. } in rare {
+            let Some(message) = self.messages.get_mut(text) else { continue };
+            message.rounds += f64::from(seen.insert(text));
+            message.lines += 1.0;
+            message.ends += f64::from(!is_in_burst);
+            let causes = injected.iter().filter(|it| it.played.trigger.is_none() && may_cause(it, *at));
+            causes.for_each(|cause| *message.causes.entry(Kind::of(cause)).or_default() += 1.0);
         }
     }
 
@@ -234,8 +298,25 @@ mod tests {
             let lines = ["1100 lost the leader".to_owned(), format!("5100 {}", later[0]), format!("5200 {}", later[1])];
             guide.learn(log(lines), &injected);
         }
-        assert!(guide.weight(&Action::Pause, None) == 1.0 && guide.weight(&Action::Kill, None) < 0.7);
+        assert!(
+            guide.weight(&Kind::new(&Action::Pause, None)) == 1.0
+                && guide.weight(&Kind::new(&Action::Kill, None)) < 0.7
+        );
         guide.learn(log(["1100 lost the leader"]), &injected);
-        assert!(guide.messages["lost the leader"].weight() < guide.messages["took a snapshot"].weight());
+        assert!(guide.messages["lost the leader"].score.weight() < guide.messages["took a snapshot"].score.weight());
+    }
+
+    #[test]
+    fn a_message_that_is_seldom_in_its_round_is_preferred_and_its_fault_is_known() {
+        let (mut guide, injected) = (Guide::default(), [injection("kill 0 for 1s", 1), injection("pause 0 for 1s", 5)]);
+        guide.learn(
+            log(["1100 lost a peer", "1200 lost a peer", "1300 lost a peer", "5100 won an election"]),
+            &injected,
+        );
+        assert!(guide.messages["won an election"].weight() > 2.0 * guide.messages["lost a peer"].weight());
+        let follows = [Action::Kill, Action::Pause].map(|it| guide.follows("won an election", &Kind::new(&it, None)));
+        assert_eq!(follows, [0.0, 0.5]);
+        (0..100).for_each(|_| guide.learn(Log::default(), &injected));
+        assert_eq!(guide.text(&mut Dice::new(7)), None);
     }
 }

@@ -17,8 +17,8 @@ use crate::history::{Changes, violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets another number.
 pub(super) const PROGRESS: usize = 20;
-/// How long the end of a run waits for the last client to succeed, after the others have.
-const LAST_CLIENT: Duration = Duration::from_secs(3);
+/// The end of a run waits for the last client to succeed, until the others have succeeded in this many seconds.
+const LAST_CLIENT: usize = 3;
 
 pub(super) struct Recovery {
     /// How many operations must succeed between two episodes.
@@ -87,8 +87,21 @@ impl Recovery {
     pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
         let histories = self.trial.histories.lock().clone();
         let have_all_succeeded = async || histories.iter().all(|history| history.silent_clients(since).is_empty());
-        let limit = Deadline::after(self.limit.min(LAST_CLIENT));
-        io_thread::within(limit, eventually(UNLIMITED, have_all_succeeded)).await;
+        let successes = || histories.iter().filter_map(|history| history.progress()).sum::<usize>();
+        // The whole cluster may be unavailable again, for example during an election. That says nothing about a client.
+        let others_succeed = async {
+            for _ in 0..LAST_CLIENT {
+                let before = successes();
+                while successes() == before {
+                    io_thread::sleep(Duration::from_secs(1)).await;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            _ = eventually(UNLIMITED, have_all_succeeded) => {}
+            _ = io_thread::within(Deadline::after(self.limit), others_succeed) => {}
+        }
         histories.iter().for_each(|history| history.doubt_silent_clients(since, &format!("{faults} had ended")));
     }
 

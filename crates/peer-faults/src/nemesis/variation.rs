@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
-use super::guide::Guide;
+use super::guide::{Guide, Kind};
 use super::menu::{GAPS, LASTING, Menu};
-use super::schedule::{Action, Schedule, Step, Target};
+use super::schedule::{Action, Event, Schedule, Step, Target};
 
 /// What a round chooses from where the test has left the default: from an instant restart to a long outage.
 const LASTINGS: [Range<Duration>; 4] = [BRIEF, LASTING, LASTING, millis(2000, 4000)];
@@ -36,15 +36,15 @@ pub(super) fn draw(
 ) -> Result<Schedule, String> {
     let varied = varied(menu, seed, guide);
     let (mut schedule, _) = varied.draw(seed, duration, check)?;
-    let kind = |action: &Action| match action {
+    let name = |action: &Action| match action {
         Action::TornPowerOff(_) => Action::PowerOff.configured(),
         action => action.configured(),
     };
     let has_lanes = menu.lanes.iter().filter(|lane| lane.iter().any(|fault| fault.event.is_none())).count() > 1;
     let destructive = menu.lanes.iter().flatten().filter(|fault| !has_lanes && !menu.may_overlap(fault));
-    let destructive: Vec<String> = destructive.map(|fault| kind(&fault.action)).collect();
+    let destructive: Vec<String> = destructive.map(|fault| name(&fault.action)).collect();
     let gap = varied.gaps.map(|gaps| gaps.start).unwrap_or_default();
-    add_rests(&mut schedule.steps, gap, |step| destructive.contains(&kind(&step.action)));
+    add_rests(&mut schedule.steps, gap, |step| destructive.contains(&name(&step.action)));
     Ok(schedule)
 }
 
@@ -78,8 +78,11 @@ fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
         if round.dice.happens(0.5) {
             lanes.push(round.mix(&spares.iter().copied().cloned().collect::<Vec<_>>()));
         }
-        let count = round.dice.below(4);
-        lanes.push((0..count).filter_map(|_| round.trigger(&spares)).collect());
+        if let Some((cause, triggers)) = round.ambush(&spares) {
+            // A fault that may overlap others can join any lane.
+            lanes[0].extend(cause.iter().chain(&cause).cloned());
+            lanes.push(triggers);
+        }
     }
     let may_hurry = menu.gaps.is_none() && listed.iter().all(|fault| menu.may_overlap(fault));
     let gaps = if may_hurry && round.dice.happens(0.5) {
@@ -110,7 +113,7 @@ impl Round<'_> {
     }
 
     fn weight(&self, fault: &Fault) -> f64 {
-        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&fault.action, fault.role()))
+        self.guide.as_ref().map_or(1.0, |guide| guide.weight(&kind(fault)))
     }
 
     /// Chooses for how long the fault lasts in this round.
@@ -131,14 +134,26 @@ impl Round<'_> {
         self.dice.take(&mut vec![*start..*end, *start..*start + third, *end - third..*end])
     }
 
-    /// Returns one of `faults` on an event that the guide has learned.
-    fn trigger(&mut self, faults: &[&Fault]) -> Option<Fault> {
-        let event = self.guide.as_mut()?.event(&mut self.dice)?;
+    /// Chooses a message that the guide has learned. Returns one of `faults` that this message follows, and one or two of
+    /// them as its triggers.
+    fn ambush(&mut self, faults: &[&Fault]) -> Option<(Option<Fault>, Vec<Fault>)> {
+        let guide = self.guide.as_deref_mut().filter(|_| self.dice.happens(0.8))?;
+        let text = guide.text(&mut self.dice)?;
+        let cause = self.dice.weighted(faults.iter().map(|fault| guide.follows(&text, &kind(fault))));
         let weights: Vec<f64> = faults.iter().map(|fault| self.weight(fault)).collect();
-        let fault = faults[self.dice.weighted(weights.into_iter())?];
-        let aim = if matches!(fault.aim, Aim::Preferably(_)) { Aim::Usual } else { fault.aim.clone() };
-        Some(Fault { event: Some(event), delay: Some(self.dice.take(&mut DELAYS.to_vec())), aim, ..self.timed(fault) })
+        let mut triggers = Vec::new();
+        for _ in 0..=self.dice.below(2) {
+            let fault = faults[self.dice.weighted(weights.iter().copied())?];
+            let aim = if matches!(fault.aim, Aim::Preferably(_)) { Aim::Usual } else { fault.aim.clone() };
+            let (event, delay) = (Event::Line(text.clone()), self.dice.take(&mut DELAYS.to_vec()));
+            triggers.push(Fault { event: Some(event), delay: Some(delay), aim, ..self.timed(fault) });
+        }
+        Some((cause.map(|cause| self.timed(faults[cause])), triggers))
     }
+}
+
+fn kind(fault: &Fault) -> Kind {
+    Kind::new(&fault.action, fault.role())
 }
 
 impl Menu {
