@@ -74,8 +74,9 @@ const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 /// 4. It injects the fault, and lets it [last](Self::lasting).
 /// 5. It heals the fault, and restarts the nodes that it has killed.
 ///
-/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients still fail then, the
-/// test prints a warning for each of them. A test that passes prints its seed, and counts its faults and operations.
+/// After the last fault, it repeats steps 1 and 2, and drops the workload. If only some clients still fail 3 s
+/// later, the test prints a warning for each of them. In strict mode, they have the whole [`recovery`](Self::recovery) time.
+/// A test that passes prints its seed, and counts its faults and operations.
 ///
 /// # Repeating a failure
 ///

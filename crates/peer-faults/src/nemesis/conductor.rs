@@ -144,7 +144,7 @@ impl Conductor<'_, '_> {
         armed.borrow_mut().disarm();
         let last_faults = evidence.borrow().episode();
         if let Some(faults) = last_faults {
-            recovery.doubt_silent_clients(healed, &faults).await;
+            recovery.doubt_silent_clients(healed, &faults, self.cluster.scope.incidents().policy()).await;
         }
         Ok(())
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline, UNLIMITED};
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::origin::Peer;
 use peer_runtime::scope::eventually;
 
@@ -17,8 +18,8 @@ use crate::history::{Changes, violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets another number.
 pub(super) const PROGRESS: usize = 20;
-/// The end of a run waits for the last client to succeed, until the others have succeeded in this many seconds.
-const LAST_CLIENT: usize = 3;
+/// How long the end of a run waits for the last client to succeed, after the others have, if that is only a warning.
+const LAST_CLIENT: Duration = Duration::from_secs(3);
 
 pub(super) struct Recovery {
     /// How many operations must succeed between two episodes.
@@ -84,24 +85,13 @@ impl Recovery {
 
     /// Raises a caveat for each client that has not succeeded since the last faults ended at `since`. The progress of
     /// the other clients hides such a client.
-    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
+    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str, policy: Policy) {
         let histories = self.trial.histories.lock().clone();
         let have_all_succeeded = async || histories.iter().all(|history| history.silent_clients(since).is_empty());
-        let successes = || histories.iter().filter_map(|history| history.progress()).sum::<usize>();
-        // The whole cluster may be unavailable again, for example during an election. That says nothing about a client.
-        let others_succeed = async {
-            for _ in 0..LAST_CLIENT {
-                let before = successes();
-                while successes() == before {
-                    io_thread::sleep(Duration::from_secs(1)).await;
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            _ = eventually(UNLIMITED, have_all_succeeded) => {}
-            _ = io_thread::within(Deadline::after(self.limit), others_succeed) => {}
-        }
+        // A node may need much longer than the others, for example until TCP retransmits after a long partition.
+        let fails = policy.is_strict && !policy.allows(Warning::History);
+        let limit = Deadline::after(if fails { self.limit } else { self.limit.min(LAST_CLIENT) });
+        io_thread::within(limit, eventually(UNLIMITED, have_all_succeeded)).await;
         histories.iter().for_each(|history| history.doubt_silent_clients(since, &format!("{faults} had ended")));
     }
 
