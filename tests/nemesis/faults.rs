@@ -156,6 +156,8 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         (with(Fault::kill().when_synced("wal/*")), "add `disks`"),
         (with(Fault::kill().after(SHORT..SHORT)), "`after(..)` needs `when(..)`"),
         (playing(&nodes, "kill 0 for 1s where leader is 0"), "there is no role `leader`"),
+        (playing(&nodes, "kill it for 1s"), "`it` is the node of an event"),
+        (with(Fault::kill().of("mastr")).role("master", || ready(nodes.first())), "or write `master`"),
         (Nemesis::new(&[]), "no nodes"),
     ] {
         says(nemesis.run(SHORT, async { panic!("the workload started") }).await.unwrap_err(), &[why]);

@@ -97,6 +97,8 @@ async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
         };
         let printed = test("off").passed().stderr;
         assert_eq!(printed.matches(warning).count(), 1, "{printed}");
-        says(test("on").failed().stdout, &[warning]);
+        let ran = test("on").failed();
+        says(&ran.stdout, &[warning]);
+        assert_eq!(ran.stderr.contains("1 finding"), !campaign.is_empty(), "{}", ran.stderr);
     }
 }

@@ -55,13 +55,39 @@ pub struct Finding {
     pub shrunk: Option<Shrunk>,
 }
 
-#[derive(Clone, Debug)]
+/// The name of the shrunk schedule in a bundle.
+pub const SHRUNK_FILE: &str = "shrunk.txt";
+
+/// What the shrinker has found.
+#[derive(Clone, Debug, Default)]
 pub struct Shrunk {
-    /// The name of its file in the bundle.
-    pub file: &'static str,
     pub schedule: String,
-    /// How far the shrinker got, and how often the schedule failed.
-    pub summary: String,
+    pub faults: usize,
+    /// Whether the search tried all candidates before its time ran out.
+    pub is_complete: bool,
+    /// The schedule has failed in `failed` of `runs`. `is_measured` is false if the time ran out during these runs.
+    pub failed: usize,
+    pub runs: usize,
+    pub is_measured: bool,
+}
+
+impl Shrunk {
+    pub fn summary(&self) -> String {
+        let Self { faults, is_complete, failed, runs, is_measured, .. } = *self;
+        let how = if is_complete { "shrunk to" } else { "shrinking stopped early with" };
+        let rate =
+            if runs == 0 { String::new() } else { format!(", which failed {failed} of {}", counted(runs, "run")) };
+        let rest = if runs == 0 || is_measured { "" } else { " before the time ran out" };
+        format!("{how} {}{rate}{rest}", counted(faults, "fault"))
+    }
+
+    fn json(&self) -> Object<'_> {
+        Object::default()
+            .with("schedule", &*self.schedule)
+            .with("complete", self.is_complete)
+            .with("failed", self.failed)
+            .with("runs", self.runs)
+    }
 }
 
 /// The faults of one kind that hit nodes with the same roles, after the same event. `role` and `event` may be empty.
@@ -151,7 +177,7 @@ impl Finding {
             .with("seed", self.seed)
             .with("after", self.after.as_secs_f64())
             .with_some("bundle", self.directory())
-            .with_some("shrunk", self.shrunk.as_ref().map(|shrunk| &*shrunk.schedule))
+            .with_some("shrunk", self.shrunk.as_ref().map(Shrunk::json))
     }
 }
 

@@ -70,7 +70,7 @@ async fn announce_terms(member: Member, bug: Option<Bug>) -> Result<(), Error> {
         HAS_LEASE.store(bug == Some(Bug::EndlessLease), Ordering::Relaxed);
         println!("leading in term {term}");
         while HAS_LEASE.load(Ordering::Relaxed) {
-            tokio::time::sleep(RENEWAL).await;
+            tokio::time::sleep_until(tokio::time::Instant::now() + RENEWAL).await;
             let is_unconfirmed = member.raft.ensure_linearizable().await.is_err();
             HAS_LEASE.store(is_unconfirmed && member.leader().await == Some(member.id), Ordering::Relaxed);
         }

@@ -125,7 +125,7 @@ impl fmt::Display for Doubt {
                 write!(f, "the fault `{fault}` of the nemesis never ran or had no effect, so the test did not cover that fault")
             }
             Self::TriggerNotFired(fault) => {
-                write!(f, "the trigger `{fault}` of the nemesis never fired or had no effect, so the test did not cover that fault")
+                write!(f, "the trigger `{fault}` of the nemesis never fired or had no effect; check that a node produces its event")
             }
             Self::LaneAlone(faults) => {
                 write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")

@@ -28,7 +28,7 @@ pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
     ran.says(&["has a new finding: ", "the data is lost", "the campaign stopped after", "of 1h: "]);
     let ((directory, summary), [(bundle, _)]) = (summary(&folder).unwrap(), bundles(&folder));
     let (finding, shrunk) = (&summary["findings"][0], text(bundle.join("shrunk.txt")));
-    assert_eq!((summary["event"].as_str(), finding["shrunk"].as_str()), (Some("stopped"), Some(&*shrunk)));
+    assert_eq!((summary["event"].as_str(), finding["shrunk"]["schedule"].as_str()), (Some("stopped"), Some(&*shrunk)));
     assert_eq!(
         directory.join(finding["bundle"].as_str().unwrap()).canonicalize().unwrap(),
         bundle.canonicalize().unwrap()

@@ -83,9 +83,9 @@ const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 /// The report has the seed and a command that replays the schedule. Add your own variables and cargo flags, such as
 /// `--features`, to that command. With `repeat`, each round derives its own seed from `PEER_SEED`.
 ///
-/// The bundle has the drawn schedule as `schedule.txt`. If the test has roles or triggers, it also has `played.txt`,
-/// which a replay and shrinking use: the faults that began, with the roles at that moment. Their events and roles then
-/// decide which nodes they hit.
+/// The bundle has the drawn schedule as `schedule.txt`. With triggers or recorded roles, and in a campaign, it also has
+/// `played.txt`, which a replay and shrinking use: the faults that began, with the roles at that moment. Their events and
+/// roles then decide which nodes they hit.
 ///
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,
 /// and prints a line. The nodes of a group are not replaced.

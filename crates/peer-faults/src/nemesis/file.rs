@@ -77,6 +77,14 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
     let words = words::keywords(line);
     let name = words.first().map(|name| name.replace('-', "_")).unwrap_or_default();
     let end = words.iter().position(|word| *word == "for");
+    if end.is_some_and(|end| {
+        words[end..]
+            .iter()
+            .take_while(|word| !["when", "where"].contains(word))
+            .any(|word| word.replace('-', "_") == "when_synced")
+    }) {
+        return Err("write `when synced` as two words".to_owned());
+    }
     let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
     let action = match &*name {
         "kill" => Action::Kill,
@@ -114,6 +122,9 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
     if action == Action::Partition && has_gap && rest.concat().contains(',') {
         let rule = "the target must be one list of ranks, such as `0,2`; the other nodes are the other side";
         return Err(broken(rule, &rest.join(" ")));
+    }
+    if rest.len() > 1 && rest.iter().any(|word| ["when", "where"].contains(word)) {
+        return Err("the duration must come first, as in `kill it for 1s when \"ready\"`".to_owned());
     }
     let mut target = target(rest)?;
     match &mut target {
@@ -407,6 +418,8 @@ mod tests {
             ("start wait 2s", "a fault must follow", "for 2s`"),
             ("delay for 2s", "a time", "it is missing"),
             ("kill 0 for 2 sek", "a time", "not `2 sek`"),
+            ("kill it for 2s when_synced a/*", "write `when synced`", "two words"),
+            ("kill it when Ready for 2s", "the duration must come first", "ready\"`"),
             ("kill it for 2s when", "the text", "leader\"`"),
             ("kill it for 2s when Won election", "put a text", "not `election`"),
             ("kill it for 2s when synced", "a pattern", "`synced`"),

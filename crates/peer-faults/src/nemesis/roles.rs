@@ -47,7 +47,13 @@ impl<'a> Roles<'a> {
             ));
         }
         let found = self.finders.iter().find(|(name, _)| name.eq_ignore_ascii_case(role));
-        found.map(|(_, finder)| finder).ok_or_else(|| format!("there is no role `{role}`; add `.role(\"{role}\", ..)`"))
+        found.map(|(_, finder)| finder).ok_or_else(|| {
+            let known: String = self.names().map(|known| format!(", or write `{known}`")).collect();
+            match role {
+                "it" => format!("`it` is the node of an event; add `when ..`, or write a rank{known}"),
+                _ => format!("there is no role `{role}`; add `.role(\"{role}\", ..)`{known}"),
+            }
+        })
     }
 
     async fn find(&self, role: &str) -> Result<Peer, String> {

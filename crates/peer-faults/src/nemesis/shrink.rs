@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use peer_base::util::timeouts::Deadline;
-use peer_report::campaign::counted;
+use peer_report::campaign;
 
 use super::schedule::{Schedule, Step};
 use super::timeline;
@@ -30,15 +30,10 @@ pub(crate) struct Shrunk {
 }
 
 impl Shrunk {
-    pub(crate) fn summary(&self) -> String {
-        let Self { schedule, is_complete, failed, runs } = self;
-        let how = if *is_complete { "shrunk to" } else { "shrinking stopped early with" };
-        let rate = match *runs {
-            0 => String::new(),
-            MEASUREMENTS => format!(", which failed {failed} of {runs} runs"),
-            _ => format!(", which failed {failed} of the {runs} runs for which there was time"),
-        };
-        format!("{how} {}{rate}", counted(schedule.steps.len(), "fault"))
+    pub(crate) fn reported(&self) -> campaign::Shrunk {
+        let Self { ref schedule, is_complete, failed, runs } = *self;
+        let (faults, is_measured) = (schedule.steps.len(), runs == MEASUREMENTS);
+        campaign::Shrunk { schedule: schedule.to_string(), faults, is_complete, failed, runs, is_measured }
     }
 }
 

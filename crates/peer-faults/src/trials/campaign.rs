@@ -14,7 +14,7 @@ use peer_base::util::setting;
 use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{Campaigning, Ended};
-use peer_report::campaign::{Campaign, Shrunk, State};
+use peer_report::campaign::{Campaign, SHRUNK_FILE, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::api::warning::{Policy, Warning};
@@ -22,7 +22,7 @@ use peer_runtime::diag::caveat::Doubt;
 
 use super::cause::Cause;
 use super::evidence::add_replay;
-use super::rerun::{Ran, SHRUNK_FILE, Voice, discard};
+use super::rerun::{Ran, Voice, discard};
 use super::tally::{Round, Tally};
 use crate::nemesis::{Fitness, Guide, Hunt, SHRINK, Trial, shrink_limit};
 use crate::seed::Drawing;
@@ -61,11 +61,14 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         let triggers = first.trial.plan.get().map(|plan| plan.schedule.triggers()).unwrap_or_default();
         expected = Expected { triggers, policy: first.policy, has_time: rounds.since.elapsed() < harness.limit / 2 };
         rounds.add(first, 1);
+        for fault in rounds.unfired(&expected) {
+            attempting.note(Note::Campaign(format!("the trigger `{fault}` has not fired in the first round")));
+        }
         (harness.release)();
         rounds.work(seed);
         None
     });
-    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(expected)) };
+    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(&expected)) };
     if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
         attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
     }
@@ -187,25 +190,25 @@ impl Rounds<'_> {
     fn failed(&self, mut ran: Ran, round: u32) {
         let (attempting, seed) = (&self.harness.attempting, ran.trial.seed.get().copied().or(ran.trial.round_seed));
         let (mut tally, shrinking) = (self.tally.lock(), ran.shrinking());
+        let limit = match shrink_limit() {
+            Ok(None) if setting::text("PEER_SHRINK").is_none() => Some(SHRINK.min(self.harness.limit / 4)),
+            limit => limit.ok().flatten(),
+        };
         let found =
             ran.cause.as_ref().and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
         let Some(index) = found else { return (drop(tally), discard(ran.outcome, attempting)).1 };
         ran.file.into_iter().for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, false));
+        ran.outcome.attempt.comments.extend(limit.map(|_| format!("the campaign adds `{SHRUNK_FILE}` to the bundle")));
         // The lock keeps the findings in the order of their results.
         let headline = (self.harness.report)(ran.outcome, ran.verdict, Some(round));
         attempting.note(Note::Campaign(format!("round {round} of the campaign has a new finding: {headline}")));
         tally.summary.findings[index].headline = headline;
         drop(tally);
         self.publish(State::Running);
-        let limit = match shrink_limit() {
-            Ok(None) if setting::text("PEER_SHRINK").is_none() => Some(SHRINK.min(self.harness.limit / 4)),
-            limit => limit.ok().flatten(),
-        };
         let Some((shrinking, limit)) = shrinking.zip(limit) else { return };
         let shrunk = shrinking.run(attempting, limit.min(self.time_left()), &drop);
-        attempting.note(Note::Campaign(format!("the finding of round {round}: {}", shrunk.summary())));
-        let shrunk = Shrunk { file: SHRUNK_FILE, summary: shrunk.summary(), schedule: shrunk.schedule.to_string() };
-        self.tally.lock().summary.findings[index].shrunk = Some(shrunk);
+        attempting.note(Note::Campaign(format!("the finding of round {round}: {}", shrunk.reported().summary())));
+        self.tally.lock().summary.findings[index].shrunk = Some(shrunk.reported());
     }
 
     fn publish(&self, state: State) -> String {
@@ -216,38 +219,59 @@ impl Rounds<'_> {
         summary.line()
     }
 
-    /// Reports the campaign's result, unless its findings are its results.
-    fn end(&self, Expected { triggers, policy, has_time }: Expected) -> TestVerdict {
-        let attempting = &self.harness.attempting;
-        let (last, is_whole) = (self.last.lock().take(), self.time_left().is_zero());
-        let fired = std::mem::take(&mut *self.fired.lock());
-        let unfired = triggers.difference(&fired).filter(|_| !policy.allows(Warning::Fault));
-        let mut lines: Vec<_> = unfired.map(|fault| Doubt::TriggerNotFired(fault.clone()).to_string()).collect();
-        if is_whole && has_time && self.begun.load(Ordering::Relaxed) == 1 && !policy.allows(Warning::Fault) {
+    /// Returns the triggers of the test that have not fired so far, unless the test expects that.
+    fn unfired(&self, Expected { triggers, policy, .. }: &Expected) -> Vec<String> {
+        triggers.difference(&self.fired.lock()).filter(|_| !policy.allows(Warning::Fault)).cloned().collect()
+    }
+
+    /// Returns the warnings about what the whole campaign has not tested.
+    fn doubts(&self, expected: &Expected) -> Vec<String> {
+        let mut lines: Vec<_> =
+            self.unfired(expected).into_iter().map(|it| Doubt::TriggerNotFired(it).to_string()).collect();
+        let has_starved = self.time_left().is_zero() && expected.has_time && self.begun.load(Ordering::Relaxed) == 1;
+        if has_starved && !expected.policy.allows(Warning::Fault) {
             lines.push(
                 "the campaign had only one round, because other tests held the node slots; raise PEER_JOBS".into(),
             );
         }
+        lines
+    }
+
+    /// Reports the campaign's result, unless its findings are its results.
+    fn end(&self, expected: &Expected) -> TestVerdict {
+        let (attempting, last, lines) = (&self.harness.attempting, self.last.lock().take(), self.doubts(expected));
         lines.iter().for_each(|line| _ = self.tally.lock().warn(line));
         let is_interrupted = last.as_ref().is_some_and(|last| last.verdict == TestVerdict::Interrupted);
-        let summary = self.publish(if is_whole && !is_interrupted { State::Over } else { State::Stopped });
+        let state = if self.time_left().is_zero() && !is_interrupted { State::Over } else { State::Stopped };
         let has_findings = !self.tally.lock().summary.findings.is_empty();
-        let Some(Last { mut outcome, mut verdict }) = last else { return TestVerdict::Failed };
-        if has_findings {
-            discard(outcome, attempting);
-            return TestVerdict::Failed;
+        match last {
+            Some(Last { mut outcome, verdict })
+                if !has_findings && verdict.is_ok() && expected.policy.is_strict && !lines.is_empty() =>
+            {
+                let (hint, round) = (Warning::hint(&[Warning::Fault]), self.begun.load(Ordering::Relaxed));
+                let mut tally = self.tally.lock();
+                tally.find(
+                    &Cause::Warned(hint.clone()),
+                    round,
+                    self.fitness.wait().unwrap_or_default(),
+                    self.since.elapsed(),
+                );
+                outcome.attempt.problem = Some(Problem::Warned { lines, hint, locations: Vec::new() });
+                tally.summary.findings[0].headline = (self.harness.report)(outcome, TestVerdict::Failed, Some(round));
+            }
+            Some(Last { mut outcome, verdict }) if !has_findings => {
+                if verdict.is_ok() {
+                    lines.into_iter().for_each(|line| attempting.note(Note::Caveat(line)));
+                    let warnings = self.tally.lock().summary.warnings.iter().map(|(text, _)| text.clone()).collect();
+                    (outcome.attempt.comments, outcome.attempt.took) = (warnings, self.since.elapsed());
+                }
+                outcome.attempt.comments.push(self.publish(state));
+                (self.harness.report)(outcome, verdict.clone(), None);
+                return verdict;
+            }
+            last => last.into_iter().for_each(|last| discard(last.outcome, attempting)),
         }
-        if verdict.is_ok() && policy.is_strict && !lines.is_empty() {
-            let hint = Warning::hint(&[Warning::Fault]);
-            outcome.attempt.problem = Some(Problem::Warned { lines, hint, locations: Vec::new() });
-            verdict = outcome.attempt.verdict();
-        } else if verdict.is_ok() {
-            lines.iter().for_each(|line| attempting.note(Note::Caveat(line.clone())));
-            let warnings = self.tally.lock().summary.warnings.iter().map(|(text, _)| text.clone()).collect();
-            (outcome.attempt.comments, outcome.attempt.took) = (warnings, self.since.elapsed());
-        }
-        outcome.attempt.comments.push(summary);
-        (self.harness.report)(outcome, verdict.clone(), None);
-        verdict
+        self.publish(state);
+        TestVerdict::Failed
     }
 }

@@ -42,7 +42,9 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     outcome.attempt.comments.push(format!("the nemesis injected {injected} of {planned}{seed}"));
     attach(outcome, SCHEDULE_FILE, schedule);
     match trial.played(Duration::MAX)?.0 {
-        played if played.is_adaptive() => (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1,
+        played if played.is_adaptive() || schedule.is_adaptive() || trial.hunt.is_some() => {
+            (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1
+        }
         _ => Some(SCHEDULE_FILE),
     }
 }

@@ -9,6 +9,7 @@ use peer_base::util::setting;
 use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{Attempting, Run};
+use peer_report::campaign::SHRUNK_FILE;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::scope::progress::Printer;
@@ -18,8 +19,6 @@ use super::evidence::{add_replay, add_trial, attach};
 use crate::nemesis::shrink::{self, Shrunk, Subject};
 use crate::nemesis::{Schedule, Trial, shrink_limit};
 use crate::seed::Drawing;
-
-pub(super) const SHRUNK_FILE: &str = "shrunk.txt";
 
 /// A run of the test that has ended.
 pub(super) struct Ran {
@@ -108,7 +107,7 @@ impl Ran {
             progress(format!("failed with {faults}; shrinking for up to {time}"));
             let shrunk = shrinking.run(attempting, limit, &progress);
             let steps: String = shrunk.schedule.steps.iter().map(|step| format!("\n  {step}")).collect();
-            self.outcome.attempt.comments.push(shrunk.summary() + &steps);
+            self.outcome.attempt.comments.push(shrunk.reported().summary() + &steps);
             attach(&mut self.outcome, SHRUNK_FILE, &shrunk.schedule);
             (file, can_shrink) = (SHRUNK_FILE, !shrunk.is_complete);
         }

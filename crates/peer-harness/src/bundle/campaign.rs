@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use peer_report::campaign::Campaign;
+use peer_report::campaign::{Campaign, SHRUNK_FILE};
 use peer_report::page;
 
 use super::write::Bundle;
@@ -18,7 +18,7 @@ pub(crate) fn directory(test: &str) -> Result<PathBuf, String> {
 pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, String> {
     let write = || {
         for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.shrunk.as_ref().zip(it.bundle.as_ref())) {
-            let file = page.with_file_name(shrunk.file);
+            let file = page.with_file_name(SHRUNK_FILE);
             // The user may have removed the bundle.
             if !file.exists() && page.exists() {
                 replace(&file, &shrunk.schedule)?;

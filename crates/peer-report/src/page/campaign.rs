@@ -1,7 +1,7 @@
 //! The page of a campaign: its findings, its warnings, and which faults met which roles and events.
 
 use super::html::{FILE, STYLE, escaped};
-use crate::campaign::{Campaign, Finding, Meeting, State, clock, counted};
+use crate::campaign::{Campaign, Finding, Meeting, SHRUNK_FILE, State, clock, counted};
 
 pub fn of_campaign(campaign: &Campaign) -> String {
     let (took, limit) = (clock(campaign.took), clock(campaign.limit));
@@ -45,8 +45,8 @@ fn finding(finding @ Finding { headline, count, round, after, shrunk, .. }: &Fin
         |it| {
             format!(
                 "<p class=\"row\"><span>{}</span>{}<pre>{}</pre>",
-                it.summary,
-                link(it.file, it.file),
+                it.summary(),
+                link(SHRUNK_FILE, SHRUNK_FILE),
                 escaped(&it.schedule)
             )
         },
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn the_texts_of_a_test_stay_text() {
         let text = || "<script>".to_owned();
-        let shrunk = Some(Shrunk { file: "shrunk.txt", schedule: text(), summary: String::new() });
+        let shrunk = Some(Shrunk { schedule: text(), ..Shrunk::default() });
         let page = of_campaign(&Campaign {
             test: text(),
             findings: vec![Finding {
