@@ -51,7 +51,7 @@ async fn rounds_run_side_by_side_and_each_cause_keeps_one_bundle() {
 async fn a_retry_gets_the_campaign_and_a_vacuous_round_only_warns() {
     let folder = Folder::new();
     let ran = run(campaign("suite_network_stock", "1h", &folder).arg("unlucky").env("PEER_JOBS", "1")).passed();
-    ran.says(&["round 2 of the campaign was inconclusive: the history proves nothing", "3 rounds, 0 findings"]);
+    ran.says(&["round 2 of the campaign was inconclusive: the history has no operations", "3 rounds, 0 findings"]);
 }
 
 #[peer_test(weight = 2, timetrap = "off")]
