@@ -78,7 +78,7 @@ async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
         ("PEER_SEED", first.suggests("PEER_SEED"), &drawn),
         ("PEER_NEMESIS", drawn.to_str().unwrap(), &drawn),
         ("PEER_NEMESIS", first.suggests("PEER_NEMESIS"), &played),
-        ("PEER_NEMESIS", first.bundle.to_str().unwrap(), &played),
+        ("PEER_NEMESIS", first.bundle.to_str().unwrap(), &drawn),
     ] {
         let again = fail(&[(variable, value)]);
         assert_eq!(text(again.bundle.join("schedule.txt")), text(expected), "{variable}={value}");

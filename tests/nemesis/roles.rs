@@ -29,10 +29,11 @@ async fn a_replay_hits_the_role_that_the_fault_happened_to_hit() -> peer::Result
         run(dumping(driven!("needs_its_leader"), &folder).env("LEADER", "2").env("PEER_NEMESIS", &blind)).failed();
     ran.says(&["nodes[0], nodes[2]: pause (nodes[2] is leader)", "nodes[2]: kill (leader)", "played.txt"]);
     let [(bundle, _)] = bundles(&folder);
-    says(text(bundle.join("played.txt")), &["kill 2 for 1ms where leader is 2"]);
+    let played = bundle.join("played.txt");
+    says(text(&played), &["kill 2 for 1ms where leader is 2"]);
     let replay = |file| run(dumping(driven!("needs_its_leader"), &folder).env("LEADER", "1").env("PEER_NEMESIS", file));
     replay(&blind).passed();
-    replay(&bundle).failed().says(&["nodes[0], nodes[1]: pause (nodes[1] is leader)", "nodes[1]: kill (leader)"]);
+    replay(&played).failed().says(&["nodes[0], nodes[1]: pause (nodes[1] is leader)", "nodes[1]: kill (leader)"]);
     Ok(())
 }
 

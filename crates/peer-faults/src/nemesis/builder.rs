@@ -84,7 +84,7 @@ const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 /// `--features`, to that command. With `repeat`, each round derives its own seed from `PEER_SEED`.
 ///
 /// The bundle has the drawn schedule as `schedule.txt`. With triggers or recorded roles, and in a campaign, it also has
-/// `played.txt`, which a replay and shrinking use: the faults that began, with the roles at that moment. Their events and
+/// `played.txt`, which that command and shrinking use: the faults that began, with the roles at that moment. Their events and
 /// roles then decide which nodes they hit.
 ///
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,

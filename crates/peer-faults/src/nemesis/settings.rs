@@ -26,10 +26,7 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.
 pub(super) fn replayed() -> Result<Option<(PathBuf, String)>, String> {
-    let file = |name| setting::file("PEER_NEMESIS", name);
-    let Some(path) = file(PLAYED_FILE).filter(|path| path.exists()).or_else(|| file(SCHEDULE_FILE)) else {
-        return Ok(None);
-    };
+    let Some(path) = setting::file("PEER_NEMESIS", SCHEDULE_FILE) else { return Ok(None) };
     let text =
         read(&path).map_err(|error| format!("cannot read `{}`, which PEER_NEMESIS names: {error}", path.display()))?;
     Ok(Some((path, text)))
