@@ -1,4 +1,4 @@
-//! Tests Rust systems as real processes, and injects faults into those processes, their network and their disks.
+//! Tests Rust systems as real processes, and injects faults into those processes, their networks, disks and clocks.
 //!
 //! This library starts real processes as *nodes* of a Rust test, and calls Rust functions inside them. When the test
 //! ends, its nodes end, and so do all processes that they started. When the test fails, the report says which node
@@ -51,6 +51,7 @@
 //! |---|---|---|
 //! | partition the network | `Net` | `faults` |
 //! | cut the power, or fail syncs | `Disk` | `faults` |
+//! | make a wall clock jump or drift | `Clock` | `faults` |
 //! | crash a store at every sync | the module `exploration` | `faults` |
 //! | inject random faults, and check what clients saw | the modules `nemesis` and `history` | `faults` |
 //! | run nodes over ssh or in containers | [`Host`] | `hosts` |
@@ -89,7 +90,7 @@ pub use peer_runtime::{
     cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{Disk, Endpoint, FileLoss, PowerLoss};
+pub use peer_runtime::{Clock, Disk, Endpoint, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "test"))]
 pub use peer_runtime::{TestWriter, test_writer};
 

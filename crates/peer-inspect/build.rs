@@ -11,6 +11,7 @@ fn main() {
     let can_unwind = is("CARGO_CFG_TARGET_ARCH", "x86_64") || is("CARGO_CFG_TARGET_ARCH", "aarch64");
     // Elsewhere the feature compiles to a stand-in, so that one Cargo.toml serves a whole team.
     define("stacks", is_linux && can_unwind && is("CARGO_FEATURE_STACKS", "1"));
+    define("exec", is_linux && is("CARGO_CFG_TARGET_ARCH", "x86_64") && is("CARGO_FEATURE_TRACER", "1"));
 }
 
 fn is(variable: &str, value: &str) -> bool {

@@ -123,7 +123,8 @@ fn field(argument: &Argument, all: &Arguments, errors: &mut Errors) -> Option<To
         "timetrap" => timetrap(argument, errors)?,
         "versions" => return versions(argument, all.get("nodes"), errors),
         "shuffle" => return shuffle(argument, errors),
-        "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs" | "own_dirs" | "sequence" | "strict" => {
+        "clocks" | "disks" | "exclusive" | "network" | "fillable" | "incremental_syncs" | "own_dirs" | "sequence"
+        | "strict" => {
             quote!(true)
         }
         "everywhere" | "parallel" | "crate" => return None,

@@ -15,7 +15,7 @@ use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
 use crate::{argument_values, doubled, path, prints};
 
-const KNOWN: [&str; 22] = [
+const KNOWN: [&str; 23] = [
     "nodes = 4",
     "versions(\"v1.2\", \"self\")",
     "everywhere",
@@ -33,6 +33,7 @@ const KNOWN: [&str; 22] = [
     "exclusive",
     "own_dirs",
     "network",
+    "clocks",
     "disks",
     "fillable",
     "incremental_syncs",
@@ -87,7 +88,7 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         _ => {}
     }
-    for option in ["program", "ready", "ports", "files", "input", "disks", "fillable", "incremental_syncs"]
+    for option in ["program", "ready", "ports", "files", "input", "clocks", "disks", "fillable", "incremental_syncs"]
         .iter()
         .filter_map(|name| arguments.get(name))
     {

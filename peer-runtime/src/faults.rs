@@ -1,10 +1,11 @@
-//! The interface through which `peer-faults` adds networks and simulated disks to peers.
+//! The interface through which `peer-faults` adds networks, simulated disks and clocks to peers.
 //!
 //! That crate registers itself in a link-time table. So this crate is the same with and without the feature `faults`.
 //!
-//! `Disk` and `Endpoint` are in this crate, because methods of `Peer` and `StartOptions` name them. Without the
+//! `Clock`, `Disk` and `Endpoint` are in this crate, because methods of `Peer` and `StartOptions` name them. Without the
 //! feature, `peer` hides these types, but the methods remain.
 
+pub mod clock;
 pub mod device;
 pub(crate) mod network;
 pub mod session;

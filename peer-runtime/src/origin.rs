@@ -14,6 +14,7 @@ mod call;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod call_name;
 mod changed_options;
+pub(crate) mod clock;
 mod condition;
 mod connection;
 mod console;

@@ -82,7 +82,7 @@ impl Cell {
     }
 
     pub(crate) fn needs_disk(&self) -> bool {
-        matches!(self.methods, ["power_off" | "disk"])
+        matches!(self.methods, ["power_off" | "disk", ..])
     }
 
     async fn play(&self, subject: &Subject) -> peer::Result {

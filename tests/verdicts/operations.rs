@@ -27,7 +27,7 @@ pub(crate) const OPERATIONS: [&[&str]; 20] = [
     &["power_off"],
     &["signal"],
     &["pause", "resume"],
-    &["disk"],
+    &["disk", "clock"],
 ];
 
 /// Whether the method waits for something that only the end of the peer brings.
@@ -84,6 +84,7 @@ pub(crate) async fn perform(method: &str, Subject { peer, kind, .. }: &Subject) 
         ("signal", _) => tells(peer.signal(Signal::Kill)),
         ("pause", _) => tells(peer.pause().await),
         ("resume", _) => tells(peer.resume().await),
+        ("clock", _) => tells(peer.clock().heal().await),
         ("disk", _) => tells(peer.disk().sync().await),
         _ => panic!("no operation calls `{method}`"),
     }

@@ -25,6 +25,8 @@ pub use portable::*;
 
 pub mod byte_vec;
 pub mod downcast;
+mod true_time;
+pub use true_time::{UNINTERCEPTED, true_time};
 
 /// Whether this build uses the back end for Linux with the GNU C library.
 pub const IS_LINUX_BACKEND: bool = cfg!(linux_backend);

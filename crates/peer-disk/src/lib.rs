@@ -23,9 +23,6 @@ mod simulated;
 
 pub use event::{Event, Observer, SyncFollower};
 #[cfg(not(linux_backend))]
-pub use none::{Device, ListenerInbox, prepare_interception};
+pub use none::Device;
 #[cfg(linux_backend)]
-pub use {
-    os::{ListenerInbox, prepare_interception},
-    simulated::Device,
-};
+pub use simulated::Device;

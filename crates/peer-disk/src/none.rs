@@ -12,15 +12,6 @@ use peer_report::facts::disk::sync_fault::SyncFault;
 use crate::crash::Recording;
 use crate::event::{Observer, SyncFollower};
 
-pub fn prepare_interception(_: &[u8]) -> io::Result<Box<dyn Fn() -> io::Result<()>>> {
-    Err(io::ErrorKind::Unsupported.into())
-}
-
-#[derive(Debug)]
-pub struct ListenerInbox {
-    pub request: Vec<u8>,
-}
-
 #[derive(Clone, Debug)]
 pub struct Device(Infallible);
 
@@ -29,11 +20,7 @@ impl Device {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    pub async fn before_spawn(&self) -> io::Result<ListenerInbox> {
-        match self.0 {}
-    }
-
-    pub fn after_spawn(&self, _: ListenerInbox) -> io::Result<()> {
+    pub async fn before_spawn(&self) -> io::Result<Arc<dyn peer_seccomp::Service>> {
         match self.0 {}
     }
 

@@ -8,17 +8,15 @@ mod calls;
 mod creation;
 mod files;
 mod inode;
-mod interception;
 mod mapping;
 mod tripwire;
 mod watcher;
 
 pub(crate) use cache::{PageCache, cache_purges};
-pub(crate) use calls::{Effect, effects, is_plain_sync, is_plain_write, sync_name, synced_length};
+pub(crate) use calls::{Effect, effects, is_plain_sync, is_plain_write, rules, sync_name, synced_length};
 pub(crate) use creation::{Created, Creation};
 pub(crate) use files::{is_mount_point, next_data, timestamp_barrier};
 pub(crate) use inode::{Birth, Inode, InodeId};
-pub use interception::{ListenerInbox, prepare_interception};
 pub(crate) use mapping::Mapping;
 pub(crate) use tripwire::Tripwire;
 pub(crate) use watcher::NameWatcher;

@@ -13,9 +13,9 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_runtime::api::options::StartOptions;
 use peer_runtime::api::owner::Owner;
-use peer_runtime::faults::device::{Answer, Attach, Change, Device};
+use peer_runtime::faults::device::{Answer, Change, Device};
 use peer_runtime::origin::Peer;
-use peer_runtime::process::client::{SpawnRequest, Spawned};
+use peer_seccomp::Service;
 
 use self::reporter::Reporter;
 
@@ -33,23 +33,20 @@ pub(crate) fn create(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner
 
 /// Returns the disk of `peer`, or the error for an `operation` that needs one.
 pub(crate) fn device(peer: &Peer, operation: &str) -> Result<peer_disk::Device, Error> {
-    let disk = peer.disk();
-    let device: &dyn Any = disk.device(operation)?;
-    Ok(device.downcast_ref::<Simulated>().expect("this module creates all disks").0.clone())
+    Ok(simulated(peer.disk().device(operation)?).clone())
+}
+
+/// Turns the power on for a new process. The result must receive the system calls of that process.
+pub(crate) async fn before_spawn(disk: &dyn Device) -> Result<Arc<dyn Service>, Error> {
+    let disk = simulated(disk);
+    disk.before_spawn().await.map_err(not_started)
+}
+
+fn simulated(disk: &dyn Any) -> &peer_disk::Device {
+    &disk.downcast_ref::<Simulated>().expect("this module creates all disks").0
 }
 
 impl Device for Simulated {
-    fn before_spawn<'a>(&'a self, request: &'a mut SpawnRequest) -> Answer<'a, Result<Attach, Error>> {
-        Box::pin(async {
-            let (inbox, device) = (self.0.before_spawn().await.map_err(not_started)?, self.0.clone());
-            request.intercept = Some(inbox.request.clone());
-            let attach = move |spawned: &Spawned| {
-                device.after_spawn(inbox).inspect_err(|_| spawned.process.kill()).map_err(not_started)
-            };
-            Ok(Box::new(attach) as Attach)
-        })
-    }
-
     fn before_stop(&self, is_final: bool) {
         self.0.before_stop(is_final);
     }

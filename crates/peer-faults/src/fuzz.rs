@@ -5,16 +5,23 @@ mod packets;
 #[cfg(test)]
 #[path = "../../../fuzz/bounded.rs"]
 mod tests;
+mod vdso;
 
 pub use files::{crash_states, histories, schedules};
 pub use packets::packets;
+pub use vdso::vdso;
 
 /// A fuzz target. It returns whether the decoder accepted anything.
 pub type Target = fn(&[u8]) -> bool;
 
 /// The fuzz targets, by the names of their binaries.
-pub const TARGETS: &[(&str, Target)] =
-    &[("crash_states", crash_states), ("histories", histories), ("packets", packets), ("schedules", schedules)];
+pub const TARGETS: &[(&str, Target)] = &[
+    ("crash_states", crash_states),
+    ("histories", histories),
+    ("packets", packets),
+    ("schedules", schedules),
+    ("vdso", vdso),
+];
 
 #[cfg(test)]
 mod seeds {
@@ -24,10 +31,11 @@ mod seeds {
             "histories" => super::files::saved_histories(),
             "crash_states" => vec![crate::exploration::saved::pinned()],
             "schedules" => {
-                use crate::nemesis::file::{PINNED, PINNED_3, PINNED_4};
-                vec![PINNED.into(), PINNED_3.into(), PINNED_4.into()]
+                use crate::nemesis::file::{PINNED, PINNED_3, PINNED_4, PINNED_5};
+                vec![PINNED.into(), PINNED_3.into(), PINNED_4.into(), PINNED_5.into()]
             }
             "packets" => super::packets::seeds(),
+            "vdso" => vec![super::vdso::seed()],
             other => panic!("no seeds for `{other}`"),
         }
     }

@@ -28,6 +28,9 @@ async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
     if peer.handle.has_disk() {
         peer.disk().heal_io().await?;
     }
+    if peer.handle.has_clock() {
+        peer.clock().heal().await?;
+    }
     if peer.handle.current().life.was_killed() {
         match peer.restart().await {
             // This is no error, because the test may have replaced the peer with another one.

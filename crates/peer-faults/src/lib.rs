@@ -11,6 +11,10 @@ pub mod history;
 
 mod disk;
 
+mod clock;
+
+mod interception;
+
 mod switched;
 
 mod network;

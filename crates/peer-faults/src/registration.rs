@@ -12,14 +12,16 @@ use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;
 use peer_runtime::api::options::{Endpoint, StartOptions};
 use peer_runtime::api::owner::Owner;
+use peer_runtime::faults::clock::WallClock;
 use peer_runtime::faults::device::{Answer, Device};
 use peer_runtime::faults::session::{OnLost, Session};
-use peer_runtime::faults::table::{Faults, PEER_FAULTS};
+use peer_runtime::faults::table::{Attached, Faults, PEER_FAULTS};
 use peer_runtime::process::client::SpawnRequest;
 use tokio::net::TcpStream;
 
+use super::clock::NodeClock;
 use super::switched::{joining, start};
-use super::{disk, trials};
+use super::{disk, interception, trials};
 use crate::nemesis::watch_histories;
 use crate::network::Net;
 
@@ -42,7 +44,7 @@ impl Faults for Linked {
     }
 
     fn prepare_interception(&self, request: &[u8]) -> io::Result<Interception> {
-        peer_disk::prepare_interception(request)
+        peer_seccomp::prepare_interception(request)
     }
 
     fn create_disk(
@@ -52,6 +54,19 @@ impl Faults for Linked {
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error> {
         disk::create(peer, options, owner)
+    }
+
+    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error> {
+        Ok(Arc::new(NodeClock::new(peer, owner)?))
+    }
+
+    fn intercept<'a>(
+        &self,
+        disk: Option<&'a dyn Device>,
+        clock: Option<&'a dyn WallClock>,
+        request: &'a mut SpawnRequest,
+    ) -> Answer<'a, Result<Attached, Error>> {
+        Box::pin(interception::intercept(disk, clock, request))
     }
 
     fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>> {

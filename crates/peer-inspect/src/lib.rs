@@ -14,13 +14,14 @@
 //! graph.
 //!
 //! Inspection needs the `stacks` feature, and Linux with glibc on x86-64 or AArch64. In all other builds, the same
-//! interface returns empty results, and only [`Elf`] works.
+//! interface returns empty results, and only [`Elf`] works. The feature `tracer` alone provides `follow_exec`, on x86-64.
 
 mod crash_watch;
 mod elf;
 #[cfg(not(stacks))]
 mod none;
-#[cfg(stacks)]
+#[cfg(any(stacks, exec))]
+#[cfg_attr(not(stacks), allow(unused, reason = "a clock needs only a part of the tracer"))]
 mod os;
 #[cfg(stacks)]
 mod traced;
@@ -32,6 +33,8 @@ pub use none::{
     BlockedStack, OwnFuture, OwnStack, OwnThread, Sample, Stacks, Watch, count_replies, describe, may_hang, of_crash,
     place_of_main, replies,
 };
+#[cfg(exec)]
+pub use os::tracer::{Execution, NewProgram, follow_exec};
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;

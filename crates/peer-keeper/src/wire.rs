@@ -82,7 +82,7 @@ pub struct Spawn {
     pub is_held: bool,
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
-    /// The argument for the keeper's `Interceptor`, if the process is on a simulated disk.
+    /// The argument for the keeper's `Interceptor`, if the process has a simulated disk or a clock.
     pub intercept: Option<Vec<u8>>,
 }
 

@@ -10,6 +10,7 @@ use libc::{BPF_JEQ, BPF_JSET, seccomp_data, sock_filter};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::ioctl::{Opcode, opcode};
+use serde::{Deserialize, Serialize};
 
 /// The kernel's `AUDIT_ARCH_*` value for this build. Both supported architectures are little-endian.
 const ARCHITECTURE: Option<u32> = if cfg!(target_arch = "x86_64") {
@@ -25,11 +26,12 @@ const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
 
-/// A filter rule that selects a system call to suspend. A rule can also test the low 32 bits of two arguments.
-#[derive(Clone, Copy, Debug)]
+/// A filter rule that selects a system call to suspend. A rule can also test two halves of its arguments. Unless a method
+/// says otherwise, it tests the low 32 bits.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Rule {
     call: c_long,
-    /// Each has the index of the argument, the comparison, and its operand.
+    /// Each has the index of a 32-bit word of the arguments, the comparison, and its operand.
     conditions: [Option<(usize, u32, u32)>; 2],
 }
 
@@ -39,18 +41,28 @@ impl Rule {
     }
 
     pub const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
-        Self { call, conditions: [Some((argument, BPF_JSET, mask)), None] }
+        Self::always(call).and(2 * argument, BPF_JSET, mask)
     }
 
     /// Limits the rule to calls in which an argument has this value.
     pub const fn when(self, argument: usize, value: u32) -> Self {
-        Self { conditions: [self.conditions[0], Some((argument, BPF_JEQ, value))], ..self }
+        self.and(2 * argument, BPF_JEQ, value)
+    }
+
+    /// Returns the rules that together limit this rule to calls in which a 64-bit argument is not zero.
+    pub const fn unless_null(self, argument: usize) -> [Self; 2] {
+        [self.and(2 * argument, BPF_JSET, u32::MAX), self.and(2 * argument + 1, BPF_JSET, u32::MAX)]
+    }
+
+    const fn and(self, word: usize, comparison: u32, operand: u32) -> Self {
+        assert!(self.conditions[0].is_none(), "a rule has at most two conditions");
+        Self { conditions: [self.conditions[1], Some((word, comparison, operand))], ..self }
     }
 
     pub fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
-        let holds = |&(argument, comparison, operand): &(usize, u32, u32)| match comparison {
-            BPF_JSET => args[argument] as u32 & operand != 0,
-            _ => args[argument] as u32 == operand,
+        let holds = |&(word, comparison, operand): &(usize, u32, u32)| {
+            let value = (args[word / 2] >> (32 * (word % 2))) as u32;
+            if comparison == BPF_JSET { value & operand != 0 } else { value == operand }
         };
         *call == Some(self.call) && self.conditions.iter().flatten().all(holds)
     }
@@ -74,9 +86,9 @@ impl Filter {
             let mut rest = 2 * conditions.iter().flatten().count() as u8 + 1;
             program.push(load(offset_of!(seccomp_data, nr)));
             program.push(skip_unless(BPF_JEQ, *call as u32, rest));
-            for &(argument, comparison, operand) in conditions.iter().flatten() {
+            for &(word, comparison, operand) in conditions.iter().flatten() {
                 rest -= 2;
-                program.push(load(offset_of!(seccomp_data, args) + argument * size_of::<u64>()));
+                program.push(load(offset_of!(seccomp_data, args) + word * size_of::<u32>()));
                 program.push(skip_unless(comparison, operand, rest));
             }
             program.push(suspend);
@@ -124,6 +136,14 @@ impl Filter {
             installed = self.install_with(flags);
         }
         Ok(installed?)
+    }
+
+    /// Whether a signal can interrupt a system call that the listener has received, as it can before Linux 5.19.
+    pub fn is_interruptible() -> bool {
+        let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
+        // SAFETY: the program is a null pointer, so the call fails. The kernel checks the flags first.
+        unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, 0_usize) };
+        last_errno() == Errno::INVAL
     }
 
     fn install_with(&self, flags: libc::c_ulong) -> Result<Listener, Errno> {

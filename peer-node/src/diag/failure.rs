@@ -7,6 +7,8 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
+use peer_base::os::true_time;
+
 /// The failure of a test. The `?` operator converts any error to a `Failure`, which records the source location of that
 /// `?`.
 ///
@@ -104,7 +106,7 @@ impl<E: Into<Box<dyn StdError + Send + Sync>>> From<E> for Failure {
     fn from(error: E) -> Self {
         MADE.store(true, Ordering::Relaxed);
         met();
-        Self { error: error.into(), location: Location::caller(), at: SystemTime::now() }
+        Self { error: error.into(), location: Location::caller(), at: true_time() }
     }
 }
 

@@ -104,6 +104,7 @@ pub struct StartOptions {
     #[doc(hidden)]
     pub current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
+    pub(crate) clock: bool,
     pub(crate) disk: bool,
     #[doc(hidden)]
     pub fillable: bool,
@@ -430,6 +431,17 @@ impl StartOptions {
         self
     }
 
+    /// Gives the peer and its descendants a wall clock of their own, for `Peer::clock`. Default: `false`. OTP has no such
+    /// option.
+    ///
+    /// It needs the feature `faults`, Linux 5.19 with glibc on x86-64, permission for `ptrace`, and a peer on this
+    /// machine. Otherwise the start fails with `is_bad_option`.
+    pub fn clock(mut self, clock: bool) -> Self {
+        self.clock = clock;
+        self.turned_off.extend((!clock).then_some("clock"));
+        self
+    }
+
     /// Puts the peer's directory on a simulated disk, for `Peer::power_off` and `Peer::disk`. Implies
     /// [`own_dir`](Self::own_dir). Default: `false`. OTP has no such option.
     ///
@@ -685,6 +697,7 @@ impl fmt::Display for StartOptions {
             ("env_clear", self.clears_env.then(|| "true".to_owned())),
             ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
+            ("clock", self.clock.then(|| "true".to_owned())),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),
             ("incremental_syncs", self.incremental_syncs.then(|| "true".to_owned())),

@@ -78,6 +78,8 @@ pub enum Warning {
     /// - The event for which a fault waited never occurred.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.
+    /// - No process read a clock during its fault, a process did not get its clock, or it made a system call that does
+    ///   not follow the faults of that clock.
     /// - The simulated network was overloaded, and lost frames that no fault had dropped.
     /// - A power loss met an empty directory, or no node had synced a file in its directory.
     /// - A power loss did not test a file that the node syncs outside its directory, or opens with `O_SYNC` or
@@ -118,6 +120,7 @@ impl Warning {
             NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
+            ClockNotRead(_) | ClockMissed { .. } | ClockNotFollowed { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
             FileNotCopied { .. } => Self::Files,
             Outdated(_) => Self::Outdated,

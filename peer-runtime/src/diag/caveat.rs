@@ -4,10 +4,11 @@
 //! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
 //! return or a dropped future cannot lose it.
 //!
-//! A history, a disk fault, and each fault in the list of a nemesis raise a caveat when they begin. A caveat that is
+//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat when they begin. A caveat that is
 //! not withdrawn is an incident.
 
 use std::fmt;
+use std::panic::RefUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,6 +44,12 @@ pub enum Doubt {
     NoSync(String),
     /// This disk fault did not make any write fail.
     NoWrite(String),
+    /// No process read a wrong time during this clock fault.
+    ClockNotRead(String),
+    /// A process of a node reads the true time, as `what` says.
+    ClockMissed { node: String, what: String },
+    /// A program of a node whose clock had a fault made a system call that uses the true time.
+    ClockNotFollowed { node: String, program: String, call: &'static str },
     /// A power loss found no file in the directory of this node.
     NoFile(String),
     /// No torn power loss of this node found an unsynced change.
@@ -153,6 +160,13 @@ impl fmt::Display for Doubt {
             }
             Self::NoSync(fault) => write!(f, "the fault `{fault}` met no sync"),
             Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
+            Self::ClockNotRead(fault) => {
+                write!(f, "the fault `{fault}` had no effect, because no process read a wrong time from the wall clock")
+            }
+            Self::ClockMissed { node, what } => write!(f, "in `{node}`, {what}"),
+            Self::ClockNotFollowed { node, program, call } => {
+                write!(f, "in `{node}`, `{program}` uses {call}, which does not follow the faults of the clock")
+            }
             Self::NoFile(node) => {
                 write!(f, "the power loss of `{node}` tested nothing, because the node had no file in its directory")
             }
@@ -212,24 +226,41 @@ impl fmt::Display for Doubt {
 
 /// A warning that a passing test may prove less than it seems to. It is printed unless it is withdrawn. Clones refer to
 /// the same warning.
-#[derive(Clone, Debug)]
-pub struct Caveat(Arc<(Doubt, AtomicBool)>);
+#[derive(Clone)]
+pub struct Caveat(Arc<Record>);
+
+struct Record {
+    doubt: Doubt,
+    is_withdrawn: AtomicBool,
+    is_refuted: Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>,
+}
 
 impl Caveat {
     pub fn new(doubt: Doubt) -> Self {
-        Self(Arc::new((doubt, AtomicBool::new(true))))
+        Self::unless(doubt, || false)
+    }
+
+    /// Creates a caveat for an effect that causes no event. It counts as withdrawn while `is_refuted` returns true.
+    pub fn unless(doubt: Doubt, is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static) -> Self {
+        Self(Arc::new(Record { doubt, is_withdrawn: false.into(), is_refuted: Box::new(is_refuted) }))
     }
 
     pub fn withdraw(&self) {
-        self.0.1.store(false, Ordering::Release);
+        self.0.is_withdrawn.store(true, Ordering::Release);
     }
 
     pub(crate) fn doubt(&self) -> &Doubt {
-        &self.0.0
+        &self.0.doubt
     }
 
     /// Returns the doubt, unless it was withdrawn.
-    pub(crate) fn standing(&self) -> Option<&Doubt> {
-        self.0.1.load(Ordering::Acquire).then_some(&self.0.0)
+    pub fn standing(&self) -> Option<&Doubt> {
+        (!(self.0.is_refuted)() && !self.0.is_withdrawn.load(Ordering::Acquire)).then_some(&self.0.doubt)
+    }
+}
+
+impl fmt::Debug for Caveat {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Caveat").field(&self.standing()).finish()
     }
 }

@@ -7,16 +7,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use peer_node::diag::error::Error;
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
 
-use crate::process::client::{SpawnRequest, Spawned};
-
 pub type Answer<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
-
-/// Connects a disk to the process that was just spawned on it.
-pub type Attach = Box<dyn FnOnce(&Spawned) -> Result<(), Error> + Send>;
 
 /// A change to a disk. The methods of `Disk` describe them.
 pub enum Change {
@@ -30,9 +24,6 @@ pub enum Change {
 }
 
 pub trait Device: Any + Send + Sync {
-    /// Modifies `request` so that the disk intercepts the system calls of the process.
-    fn before_spawn<'a>(&'a self, request: &'a mut SpawnRequest) -> Answer<'a, Result<Attach, Error>>;
-
     fn before_stop(&self, is_final: bool);
 
     fn after_end(&self) -> Answer<'_, ()>;

@@ -10,6 +10,7 @@ use peer_keeper::os::Interception;
 use peer_node::diag::error::{Error, ErrorKind};
 use tokio::net::TcpStream;
 
+use super::clock::WallClock;
 use super::device::{Answer, Device};
 use super::session::{OnLost, Session};
 use crate::api::options::{Endpoint, StartOptions};
@@ -20,13 +21,16 @@ use crate::process::client::SpawnRequest;
 #[linkme::distributed_slice]
 pub static PEER_FAULTS: [&'static dyn Faults];
 
+/// Awaited after a spawn. It fails if the new process is not connected to its disk and its clock.
+pub type Attached = Answer<'static, Result<(), Error>>;
+
 pub trait Faults: Sync {
     /// Runs before `main`. Does not return if this process is the switch of a network.
     fn before_main(&self, args: &[OsString]);
 
     fn before_main_of_origin(&self);
 
-    /// Runs in the keeper, before it spawns a process on a disk.
+    /// Runs in the keeper, before it spawns a process with a disk or a clock.
     fn prepare_interception(&self, request: &[u8]) -> io::Result<Interception>;
 
     fn create_disk(
@@ -35,6 +39,16 @@ pub trait Faults: Sync {
         options: &StartOptions,
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error>;
+
+    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error>;
+
+    /// Modifies `request` so that the disk and the clock intercept the system calls of the process.
+    fn intercept<'a>(
+        &self,
+        disk: Option<&'a dyn Device>,
+        clock: Option<&'a dyn WallClock>,
+        request: &'a mut SpawnRequest,
+    ) -> Answer<'a, Result<Attached, Error>>;
 
     fn start_network(&self, on_lost: OnLost, seed: Option<u64>) -> Answer<'static, Result<Arc<dyn Session>, Error>>;
 
@@ -65,6 +79,23 @@ pub(crate) fn create_disk(
     let missing =
         || Error::option("disk", true, "it needs the feature `faults` of `peer`, and Linux with the GNU C library");
     linked().ok_or_else(missing)?.create_disk(peer, options, owner)
+}
+
+pub(crate) fn create_clock(peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error> {
+    let missing = || Error::option("clock", true, "it needs the feature `faults` of `peer`");
+    linked().ok_or_else(missing)?.create_clock(peer, owner)
+}
+
+/// Returns `None`, and leaves `request` as it is, if the peer has neither a disk nor a clock.
+pub(crate) async fn intercept(
+    disk: Option<&dyn Device>,
+    clock: Option<&dyn WallClock>,
+    request: &mut SpawnRequest,
+) -> Result<Option<Attached>, Error> {
+    match linked().filter(|_| disk.is_some() || clock.is_some()) {
+        Some(faults) => faults.intercept(disk, clock, request).await.map(Some),
+        None => Ok(None),
+    }
 }
 
 pub(super) async fn start_network(on_lost: OnLost, seed: Option<u64>) -> Result<Arc<dyn Session>, Error> {

@@ -12,6 +12,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name::{self, Reservation};
+use peer_base::util::timeouts::{Deadline, KILLED};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::protocol::wire::message::{BootSpec, Connect, ToPeer};
 use peer_node::protocol::wire::{FRAME_LIMIT, PROTOCOL, message};
@@ -207,12 +208,15 @@ pub(super) async fn begin(
     table::enter(options, &mut request).await.map_err(|error| error.on(&*node))?;
     let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
     let disk = launch_spec.disk.as_deref();
-    let attach = match disk {
-        Some(disk) => Some(disk.before_spawn(&mut request).await?),
-        None => None,
-    };
+    let attached = table::intercept(disk, launch_spec.clock.as_deref(), &mut request).await?;
     let spawned = spawn(request, launch_spec, &node, host.as_ref()).await?;
-    attach.map_or(Ok(()), |attach| attach(&spawned))?;
+    if let Some(attached) = attached
+        && let Err(error) = attached.await
+    {
+        spawned.process.kill();
+        io_thread::within(Deadline::after(KILLED), spawned.process.gone()).await;
+        return Err(error.on(node));
+    }
     let spec = BootSpec { is_watched: spec.is_watched && !spawned.process.is_traced(), ..spec };
     let (since, (life, orders)) = (Instant::now(), Life::new());
     let peer = Arc::new(Incarnation {

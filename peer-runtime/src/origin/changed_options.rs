@@ -51,6 +51,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         on,
         current_dir,
         own_dir,
+        clock,
         disk,
         fillable,
         incremental_syncs,
@@ -64,6 +65,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         on,
         current_dir,
         own_dir,
+        clock,
         disk,
         fillable,
         incremental_syncs,
@@ -93,6 +95,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
         ("fillable", implied.fillable, now.fillable),
         ("incremental_syncs", implied.incremental_syncs, now.incremental_syncs),
         ("disk", implied.disk, now.disk),
+        ("clock", implied.clock, now.clock),
         ("own_dir", implied.own_dir, now.own_dir),
     ];
     switches.into_iter().try_for_each(|(option, is_on, now)| {

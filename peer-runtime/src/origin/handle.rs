@@ -22,6 +22,7 @@ use super::own_files::Copied;
 use super::scoped_names::ScopedNames;
 use crate::api::options::StartOptions;
 use crate::api::owner::Owner;
+use crate::faults::clock::WallClock;
 use crate::faults::device::Device;
 use crate::process::client::SpawnRequest;
 
@@ -78,6 +79,7 @@ pub(super) struct LaunchSpec {
     pub(super) owner: Arc<dyn Adopter>,
     pub(super) linked: bool,
     pub(super) disk: Option<Arc<dyn Device>>,
+    pub(super) clock: Option<Arc<dyn WallClock>>,
     pub(super) copied: Arc<Mutex<Copied>>,
     pub(super) journal: Arc<Mutex<Journal>>,
     pub(super) leniency: Leniency,
@@ -147,6 +149,10 @@ impl Handle {
 
     pub fn has_disk(&self) -> bool {
         self.launch_spec().disk.is_some()
+    }
+
+    pub fn has_clock(&self) -> bool {
+        self.launch_spec().clock.is_some()
     }
 
     pub fn is_paused(&self) -> bool {

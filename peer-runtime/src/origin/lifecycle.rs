@@ -149,6 +149,14 @@ impl Peer {
         super::disk::Disk(self.clone())
     }
 
+    /// Returns the wall clock of the peer, which can jump and drift. Needs the feature `faults`. OTP has no such
+    /// function.
+    ///
+    /// See [`Clock`](crate::Clock) for an example.
+    pub fn clock(&self) -> super::clock::Clock {
+        super::clock::Clock(self.clone())
+    }
+
     /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal to take effect: use
     /// [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that. If the node was started through a
     /// prefix that keeps running, such as `strace`, the signal goes to the node and not to the prefix. A paused peer

@@ -9,6 +9,7 @@
 /// are the same.
 const CRATES: &[(&str, &[&str])] = &[
     ("peer_base", &["diag", "os", "util"]),
+    ("peer_clock", &[]),
     ("peer_disk", &[]),
     ("peer_etf", &[]),
     ("peer_history", &[]),

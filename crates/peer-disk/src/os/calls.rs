@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 
 use peer_base::os::procfs::Proc;
-use peer_seccomp::{Filter, Notification, Rule};
+use peer_seccomp::{Notification, Rule};
 use rustix::fs::{OFlags, SeekFrom};
 use rustix::io::Errno;
 
@@ -113,9 +113,9 @@ impl Effect {
     }
 }
 
-pub(super) fn filter(with_writes: bool) -> Filter {
+pub(crate) fn rules(with_writes: bool) -> Vec<Rule> {
     let writes = WRITES.map(Rule::always);
-    Filter::new(&[SYNCS, CACHE_BYPASSES, PUNCHES, if with_writes { &writes } else { &[] }].concat())
+    [SYNCS, CACHE_BYPASSES, PUNCHES, if with_writes { &writes } else { &[] }].concat()
 }
 
 /// Whether the system call is a write that does not sync. Such a write matters only when the simulated disk is full.

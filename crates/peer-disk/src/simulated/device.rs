@@ -10,7 +10,7 @@ use std::sync::{Arc, mpsc};
 use peer_base::util::threads;
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_report::facts::disk::sync_fault::SyncFault;
-use peer_seccomp::{Answer, Listener};
+use peer_seccomp::{Answer, Listener, Notification, Rule, Service};
 use tokio::sync::oneshot;
 
 use super::controller::{Controller, Job};
@@ -20,13 +20,13 @@ use super::queue::Call;
 use super::recorder::Recorder;
 use crate::crash::Recording;
 use crate::event::{Observer, SyncFollower};
-use crate::os::{ListenerInbox, is_plain_write, synced_length};
+use crate::os::{is_plain_write, rules, synced_length};
 
 #[derive(Clone, Debug)]
 pub struct Device {
     jobs: mpsc::Sender<Job>,
     switches: Arc<Switches>,
-    is_fillable: bool,
+    rules: Arc<[Rule]>,
 }
 
 impl Device {
@@ -36,51 +36,17 @@ impl Device {
         let (faults, (jobs, inbox)) = (Faults::new(observer), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
         threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox))?;
-        Ok(Self { jobs, switches, is_fillable })
+        Ok(Self { jobs, switches, rules: rules(is_fillable).into() })
     }
 
-    /// Turns the power on for a new process. The keeper must spawn that process with the request of the result.
-    pub async fn before_spawn(&self) -> io::Result<ListenerInbox> {
+    /// Turns the power on for a new process. The result must receive the system calls of that process.
+    pub async fn before_spawn(&self) -> io::Result<Arc<dyn Service>> {
         let prepared = self.ask(|disk| {
             disk.faults.power_on();
             disk.image.adopt_changes()
         });
-        prepared.await.and_then(|()| ListenerInbox::open(self.is_fillable))
-    }
-
-    /// Begins to answer the intercepted system calls of the new process.
-    pub fn after_spawn(&self, inbox: ListenerInbox) -> io::Result<()> {
-        let (device, listener) = (self.clone(), inbox.take()?);
-        threads::spawn("peer-disk-calls", move || device.listen(&Arc::new(listener))).map(drop)
-    }
-
-    /// Receives the intercepted system calls. This thread must do nothing slow, because a signal can interrupt the
-    /// peer's system call until this thread has received the call.
-    fn listen(&self, listener: &Arc<Listener>) {
-        loop {
-            let call = match listener.next() {
-                Ok(Some(notification)) => {
-                    Call { listener: Arc::clone(listener), length: synced_length(&notification), notification }
-                }
-                Ok(None) => return,
-                Err(error) => return self.tell(|disk| disk.fail(error)),
-            };
-            let Switches { backlog, is_full, .. } = &*self.switches;
-            if !is_plain_write(&call.notification) {
-                backlog.fetch_add(1, Ordering::AcqRel);
-                self.tell(move |disk| {
-                    disk.receive(&call);
-                    disk.faults.switches.backlog.fetch_sub(1, Ordering::AcqRel);
-                });
-            } else if is_full.load(Ordering::Acquire) {
-                self.tell(move |disk| disk.receive(&call));
-            } else if backlog.load(Ordering::Acquire) > 0 {
-                // The write must wait until an earlier sync has read its file.
-                self.tell(move |_| _ = call.answer(Answer::Continue));
-            } else {
-                call.answer(Answer::Continue);
-            }
-        }
+        prepared.await?;
+        Ok(Arc::new(self.clone()))
     }
 
     /// Unblocks the syncs that `SyncFault::Hold` is blocking, so that the peer can shut down cleanly. If this is the
@@ -191,5 +157,35 @@ impl Device {
     fn tell(&self, job: impl FnOnce(&mut Controller) + Send + 'static) {
         // Sending fails if the controller thread has panicked. `ask` reports that case.
         let _ = self.jobs.send(Box::new(job));
+    }
+}
+
+impl Service for Device {
+    fn rules(&self) -> &[Rule] {
+        &self.rules
+    }
+
+    fn receive(&self, listener: &Arc<Listener>, notification: Notification) {
+        let call = Call { listener: Arc::clone(listener), length: synced_length(&notification), notification };
+        let Switches { backlog, is_full, .. } = &*self.switches;
+        if !is_plain_write(&call.notification) {
+            backlog.fetch_add(1, Ordering::AcqRel);
+            self.tell(move |disk| {
+                disk.receive(&call);
+                disk.faults.switches.backlog.fetch_sub(1, Ordering::AcqRel);
+            });
+        } else if is_full.load(Ordering::Acquire) {
+            self.tell(move |disk| disk.receive(&call));
+        } else if backlog.load(Ordering::Acquire) > 0 {
+            // The write must wait until an earlier sync has read its file.
+            self.tell(move |_| _ = call.answer(Answer::Continue));
+        } else {
+            call.answer(Answer::Continue);
+        }
+    }
+
+    fn fail(&self, error: &io::Error) {
+        let error = io::Error::new(error.kind(), error.to_string());
+        self.tell(|disk| disk.fail(error));
     }
 }

@@ -22,7 +22,7 @@ impl<C: Checker> History<C> {
     /// Heals all faults of the test, and then reads each key of the history through each of `count` clients. Call it when
     /// the workload has ended. Let each client read from another node, so that the check compares the replicas.
     ///
-    /// Healing ends the faults of the network and the disks, resumes paused peers, and restarts the peers that the test
+    /// Healing ends the faults of the network, disks and clocks, resumes paused peers, and restarts the peers that the test
     /// has killed or powered off. A peer that was stopped, or that exited, stays down. So does a killed peer whose name
     /// another peer has taken, and the test prints a line about it. The peers of a group are left alone.
     ///

@@ -33,6 +33,9 @@ impl Cluster {
         let addresses = by_address(&self.nodes).len();
         Err(match action {
             Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => return self.check_disks(target),
+            Action::Clock(fault) => {
+                return fault.check().and(self.check_devices(target, "clock", |node| node.handle.has_clock()));
+            }
             Action::Slow(share) if !(*share > 0.0 && *share < 1.0) => "the share must be above 0 and below 1",
             Action::Kill | Action::Pause | Action::Slow(_) => return Ok(()),
             Action::Custom(name) => return self.customs.named(name).map(drop),
@@ -61,15 +64,20 @@ impl Cluster {
         }
     }
 
-    /// Checks that the target has disks. A role or an event may select any node, so one disk is enough for them.
     fn check_disks(&self, target: &Target) -> Result<(), String> {
-        if !self.nodes.iter().any(|node| node.handle.has_disk()) {
-            return Err("add `disks` to `#[peer_test]`".to_owned());
+        self.check_devices(target, "disk", |node| node.handle.has_disk())
+    }
+
+    /// Checks that the target's nodes have the start option `device`. A role or an event may select any node, so one
+    /// such node is enough for them.
+    fn check_devices(&self, target: &Target, device: &str, has_it: fn(&Peer) -> bool) -> Result<(), String> {
+        if !self.nodes.iter().any(has_it) {
+            return Err(format!("add `{device}s` to `#[peer_test]`"));
         }
         let is_hit = |rank| *target == Target::All || matches!(target, Target::Ranks(ranks) if ranks.contains(&rank));
-        match self.nodes.iter().enumerate().find(|(rank, node)| is_hit(*rank) && !node.handle.has_disk()) {
+        match self.nodes.iter().enumerate().find(|(rank, node)| is_hit(*rank) && !has_it(node)) {
             Some((rank, node)) => Err(format!(
-                "`{}` (rank {rank}) has no disk; start it with `disk: true`, or aim the fault at other nodes",
+                "`{}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault at other nodes",
                 node.handle.id().shown()
             )),
             None => Ok(()),
@@ -129,7 +137,7 @@ impl Cluster {
             Action::Kill | Action::Pause | Action::Slow(_) | Action::Custom(_) | Action::Damage { .. } => {
                 return Ok(None);
             }
-            Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => return Ok(None),
+            Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) | Action::Clock(_) => return Ok(None),
         }))
     }
 

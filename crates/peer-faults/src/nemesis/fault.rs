@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use peer_node::diag::failure::Result;
+use peer_report::facts::clock_fault::ClockFault;
 use peer_runtime::origin::Peer;
 
 use super::custom::Custom;
@@ -91,6 +92,30 @@ impl Fault {
     /// Delays each disk sync on the target nodes by `delay`. Requires a test with `disks`.
     pub fn delay_syncs(delay: Duration) -> Self {
         Self::new(Action::DelaySyncs(delay))
+    }
+
+    /// Makes the wall clock of the nodes jump forward, and back again when the fault ends. Needs `clocks`.
+    ///
+    /// Clock faults that overlap combine as the methods of [`Clock`](peer_runtime::Clock) do. The end of one leaves the
+    /// others in effect, including those that the test has injected itself.
+    pub fn advance_clock(by: Duration) -> Self {
+        Self::new(Action::Clock(ClockFault::Advance(by)))
+    }
+
+    /// Makes the wall clock of the nodes jump backward, and forward again when the fault ends. Needs `clocks`.
+    pub fn set_back_clock(by: Duration) -> Self {
+        Self::new(Action::Clock(ClockFault::SetBack(by)))
+    }
+
+    /// Lets the wall clock of the nodes [drift](peer_runtime::Clock::drift) at this rate. When the fault ends, a jump
+    /// undoes what the clock has gained or lost. Needs `clocks`.
+    pub fn drift_clock(rate: f64) -> Self {
+        Self::new(Action::Clock(ClockFault::Drift(rate)))
+    }
+
+    /// Makes the wall clock of the nodes [jump back and forth](peer_runtime::Clock::strobe). Needs `clocks`.
+    pub fn strobe_clock(by: Duration, period: Duration) -> Self {
+        Self::new(Action::Clock(ClockFault::Strobe { by, period }))
     }
 
     /// Cuts the target nodes off from all other nodes. The target nodes can still reach each other.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use peer_base::util::truncate;
+use peer_report::facts::clock_fault::ClockFault;
 
 use super::schedule::{
     Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role,
@@ -96,8 +97,17 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         "partition" => Action::Partition,
         "mute" => Action::Mute,
         "ring" => Action::Ring,
-        "delay_syncs" => Action::DelaySyncs(take_time(&mut rest)?),
-        "delay" => Action::Delay(take_time(&mut rest)?),
+        "delay_syncs" => Action::DelaySyncs(limited(take_time(&mut rest)?)?),
+        "delay" => Action::Delay(limited(take_time(&mut rest)?)?),
+        "advance_clock" => clock(ClockFault::Advance(take_time(&mut rest)?))?,
+        "set_back_clock" => clock(ClockFault::SetBack(take_time(&mut rest)?))?,
+        "drift_clock" => clock(ClockFault::Drift(take_rate(&mut rest)?))?,
+        "strobe_clock" => {
+            let by = take_time(&mut rest)?;
+            let rule = "`every` and a period must follow the jump, as in `strobe_clock 2s every 10ms`";
+            rest = rest.strip_prefix(&["every"]).ok_or(rule)?;
+            clock(ClockFault::Strobe { by, period: take_time(&mut rest)? })?
+        }
         "loss" => Action::Loss(take_share(&mut rest)?),
         "flip_bit" | "truncate" => {
             let harm = if name == "truncate" { Harm::Truncate } else { Harm::FlipBit };
@@ -112,6 +122,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         _ => {
             let all = "wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, delay_syncs TIME, isolate, \
                 partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
+                advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock TIME every TIME, \
                 custom NAME, start or end";
             return Err(format!("a line must begin with {all}"));
         }
@@ -146,6 +157,10 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         target = Target::Source;
     }
     Ok(Step { at, action, target, lasting, trigger, holders })
+}
+
+fn clock(fault: ClockFault) -> Result<Action, String> {
+    fault.check().map(|()| Action::Clock(fault))
 }
 
 /// Parses the words after `when`.
@@ -195,7 +210,7 @@ fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
     }
     let (text, rest) = words.split_at(taken.max(1).min(words.len()));
     *words = rest;
-    time(&text.join(" "))
+    unlimited_time(&text.join(" "))
 }
 
 /// Consumes a fraction or a percentage from the start of `words`. A space before `%` is allowed.
@@ -203,6 +218,12 @@ fn take_share(words: &mut &[&str]) -> Result<f64, String> {
     let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
     *words = rest;
     share(&text.concat())
+}
+
+fn take_rate(words: &mut &[&str]) -> Result<f64, String> {
+    let text = words.split_off_first().copied().unwrap_or_default();
+    let rate = text.strip_suffix(['x', '\u{d7}']).unwrap_or(text).parse();
+    rate.map_err(|_| broken("a rate is a factor, such as `1.05` for a clock that is 5 % fast", text))
 }
 
 fn take_seed(words: &mut &[&str], next: &str) -> Result<u64, String> {
@@ -234,7 +255,11 @@ fn target(words: &[&str]) -> Result<Target, String> {
 }
 
 fn time(text: &str) -> Result<Duration, String> {
-    limited(duration(text).ok_or_else(|| broken("a time is a number with a unit, such as `500ms` or `1.5s`", text))?)
+    limited(unlimited_time(text)?)
+}
+
+fn unlimited_time(text: &str) -> Result<Duration, String> {
+    duration(text).ok_or_else(|| broken("a time is a number with a unit, such as `500ms` or `1.5s`", text))
 }
 
 fn duration(text: &str) -> Option<Duration> {
@@ -290,6 +315,21 @@ power_off all for 1s when synced "Wal/*" after 0ns
 wait 1s
 partition 0,3 for 1s where leader is 0 and spare is 4
 wait 3s
+end
+"#;
+
+/// A schedule with every kind of line that format version 5 adds. Later releases must still be able to parse it.
+#[cfg(test)]
+pub(crate) const PINNED_5: &str = r#"peer schedule 5
+wait 1s
+start advance_clock 90s leader for 2s
+wait 1s
+set_back_clock 400d 0,2 for 2s
+wait 0ns
+drift_clock 1.05 it for 1s when "Won" after 0ns
+wait 1s
+strobe_clock 1h every 10ms all for 1s
+wait 1s
 end
 "#;
 
@@ -356,6 +396,21 @@ mod tests {
     }
 
     #[test]
+    fn version_5_is_read_as_people_type_it() {
+        for text in [
+            PINNED_5.to_owned(),
+            format!("\u{feff}{}", PINNED_5.replace('\n', " # why\r\n\t").trim_end()),
+            PINNED_5
+                .replace("90s", "1 min 30 s")
+                .replace("400d", "400 days")
+                .replace("1h every 10ms", "60m EVERY 10 ms"),
+            PINNED_5.replace("_clock", "-Clock").replace("1.05", "1.05x").replace("schedule 5", "schedule 1"),
+        ] {
+            assert_eq!(read(&text).as_deref(), Ok(PINNED_5), "{text}");
+        }
+    }
+
+    #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
         let begins: Vec<_> = schedule.steps.iter().map(|step| step.at.as_millis()).collect();
@@ -414,6 +469,13 @@ mod tests {
             ("flip_bit 7 my log 0 for 2s", "the target", "not `log 0`"),
             ("flip_bit 7 \"my log 0 for 2s", "the quote", "is not closed"),
             ("truncate 7 \"my\"log 0 for 2s", "a space", "closing quote"),
+            ("advance_clock -5s 0 for 2s", "a time", "not `-5s`"),
+            ("advance_clock 300years 0 for 2s", "a clock cannot jump", "or more"),
+            ("drift_clock 5% 0 for 2s", "a rate", "not `5%`"),
+            ("drift_clock NaN 0 for 2s", "the rate", "1.05"),
+            ("strobe_clock 1s 10ms 0 for 2s", "`every`", "every 10ms`"),
+            ("strobe_clock 1s every 0s 0 for 2s", "the period", "years"),
+            ("delay 8days 0 for 2s", "the duration", "7 days"),
             ("custom for 2s", "the name", "`custom`"),
             ("start wait 2s", "a fault must follow", "for 2s`"),
             ("delay for 2s", "a time", "it is missing"),
@@ -436,7 +498,7 @@ mod tests {
     #[test]
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
-            ("schedule 1", "schedule 5", "line 1, `peer schedule 5`: this release"),
+            ("schedule 1", "schedule 6", "line 1, `peer schedule 6`: this release"),
             ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),

@@ -1,6 +1,7 @@
 //! Injects and heals faults. Each fault runs as its own future, so that faults can overlap.
 
 mod callbacks;
+mod clocks;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -65,14 +66,18 @@ impl<'a> Injector<'a> {
         if on_board.len() > 1 {
             self.overlapped.borrow_mut().extend(on_board);
         }
+        if let Action::Clock(fault) = step.action {
+            return self.run_clock(index, fault, hit, remark, took_effect).await;
+        }
         let network = self.hindering(self.cluster.disturb_network(&step.action, hit)).await;
         if let Some(fault) = network.map_err(|error| self.not_begun(index, error))? {
             fault.band.iter().for_each(|band| band.remark(remark));
             self.last(index, Some(|| {})).await;
-            // Another fault may have silenced the nodes, and a trigger may fire at a quiet moment. That is worth a
-            // warning only if the fault never has an effect.
-            let is_excused = self.overlapped.borrow().contains(&index) || step.trigger.is_some();
-            let healed = if is_excused { fault.heal_without_doubt().await } else { fault.heal().await.map(|()| true) };
+            let healed = if self.is_excused(index) {
+                fault.heal_without_doubt().await
+            } else {
+                fault.heal().await.map(|()| true)
+            };
             if healed.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }))? {
                 took_effect();
             }
@@ -106,6 +111,12 @@ impl<'a> Injector<'a> {
         };
         band.inspect(FaultBand::end);
         result
+    }
+
+    /// Whether a fault may have had no effect this time. Another fault may have silenced the nodes, and a trigger may
+    /// fire at a quiet moment. That is worth a warning only if the fault never has an effect.
+    fn is_excused(&self, index: usize) -> bool {
+        self.overlapped.borrow().contains(&index) || self.steps[index].trigger.is_some()
     }
 
     /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node,

@@ -8,16 +8,17 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_report::campaign::counted;
+use peer_report::facts::clock_fault::ClockFault;
 
 use super::words::quoted;
 
 /// The start of the first line of a schedule file. The format version follows it.
 pub(super) const MAGIC: &str = "peer schedule";
 /// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`, `flip_bit`,
-/// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. A schedule is written in the first version that
-/// can express it.
-pub(super) const VERSIONS: [&str; 4] = ["1", "2", "3", "4"];
-/// The maximum value of any duration in a schedule.
+/// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds the faults of clocks. A schedule
+/// is written in the first version that can express it.
+pub(super) const VERSIONS: [&str; 5] = ["1", "2", "3", "4", "5"];
+/// The maximum value of a duration in a schedule, except for the jump of a clock.
 pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -73,6 +74,7 @@ pub(super) enum Action {
     /// Each node tears its writes with this seed plus its rank.
     TornPowerOff(u64),
     DelaySyncs(Duration),
+    Clock(ClockFault),
     Isolate,
     Partition,
     Mute,
@@ -162,6 +164,7 @@ impl Step {
     /// Returns the first version of the format that has this step.
     fn version(&self) -> usize {
         match self.action {
+            Action::Clock(_) => 5,
             _ if self.trigger.is_some() || !self.holders.is_empty() => 4,
             Action::Slow(_) => 4,
             Action::Ring | Action::Damage { .. } | Action::Custom(_) => 3,
@@ -247,6 +250,7 @@ impl fmt::Display for Action {
             Self::PowerOff => f.write_str("power_off"),
             Self::TornPowerOff(seed) => write!(f, "torn_power_off {seed}"),
             Self::DelaySyncs(time) => write!(f, "delay_syncs {time:?}"),
+            Self::Clock(fault) => fault.fmt(f),
             Self::Isolate => f.write_str("isolate"),
             Self::Partition => f.write_str("partition"),
             Self::Mute => f.write_str("mute"),

@@ -170,6 +170,8 @@ impl Menu {
         let mut of_all = self.lanes.iter().flatten().filter(|other| self.hits_all(other));
         match fault.action {
             Action::Damage { .. } | Action::Custom(_) => false,
+            // Together, two faults could exceed the skew that the system is meant to tolerate.
+            Action::Clock(_) => false,
             Action::Kill => of_all.any(|other| matches!(other.action, Action::Kill | Action::PowerOff)),
             Action::PowerOff => {
                 of_all.any(|other| other.action == Action::PowerOff && (other.is_torn || !fault.is_torn))

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::time::SystemTime;
 
 use peer_base::diag::location::Location;
+use peer_base::os::true_time;
 use peer_node::diag::error::Error;
 use peer_node::diag::failure::{self, Failure};
 use peer_runtime::scope;
@@ -68,7 +69,7 @@ impl BodyError {
         // an earlier timestamp than this failure. Then take the timestamp. Format the error last, because `anyhow` may
         // take a second to resolve its backtrace.
         failure::met();
-        let at = SystemTime::now();
+        let at = true_time();
         match any.downcast_ref::<Error>() {
             Some(own) => Self::of_own(own.clone()),
             None => Self { content: Content::Text(format!("{error:?}")), location: None, at: Some(at) },

@@ -130,6 +130,8 @@ pub struct Test {
     pub exclusive: bool,
     /// Whether each node has its own working directory.
     pub own_dirs: bool,
+    /// Whether each node has a wall clock of its own.
+    pub clocks: bool,
     /// Whether each node has a simulated disk.
     pub disks: bool,
     /// Whether the test can fill up the simulated disks.
@@ -172,6 +174,7 @@ impl Test {
         weight: None,
         exclusive: false,
         own_dirs: false,
+        clocks: false,
         disks: false,
         fillable: false,
         incremental_syncs: false,

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::SystemTime;
 
 use peer_base::diag::location::Location;
+use peer_base::os::true_time;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_base::util::timeouts::PLACE;
@@ -127,7 +128,7 @@ fn find(job: &Job) -> Option<(&'static Test, RankBody)> {
 }
 
 fn failed(text: String) -> RankError {
-    RankError::Failed { text, place: None, infrastructure: false, at: SystemTime::now() }
+    RankError::Failed { text, place: None, infrastructure: false, at: true_time() }
 }
 
 /// Installs a callback through which the origin can ask where the test body currently is. The body must run on the
@@ -163,7 +164,7 @@ fn on_own_thread(test: &Test, body: RankBody, rank: Rank, done: oneshot::Sender<
     let result = match result {
         Ok(result) => result.map_err(returned),
         Err(payload) => Err(match payload.downcast::<Skip>() {
-            Ok(skip) => RankError::Skipped { why: skip.0, at: SystemTime::now() },
+            Ok(skip) => RankError::Skipped { why: skip.0, at: true_time() },
             Err(payload) => {
                 let (panic, at) = panic::caught_at(payload);
                 RankError::Panicked { panic, at }
@@ -187,5 +188,5 @@ fn returned(error: BodyError) -> RankError {
         Content::Own(error) => (error.to_string(), error.is_infrastructure()),
         Content::Text(text) => (text, false),
     };
-    RankError::Failed { text, place: error.location, infrastructure, at: error.at.unwrap_or_else(SystemTime::now) }
+    RankError::Failed { text, place: error.location, infrastructure, at: error.at.unwrap_or_else(true_time) }
 }

@@ -61,7 +61,8 @@ impl Booting {
 fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
     let _entered = scope.enter();
     let common = StartOptions::new().connection(test.connection).own_dir(test.own_dirs).disk(test.disks);
-    let common = (test.options)(common.fillable(test.fillable).incremental_syncs(test.incremental_syncs));
+    let common = common.fillable(test.fillable).incremental_syncs(test.incremental_syncs).clock(test.clocks);
+    let common = (test.options)(common);
     let start = |member: &Member| {
         let mut options = common.clone();
         options.ports = member.ports().clone();

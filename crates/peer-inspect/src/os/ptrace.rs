@@ -54,11 +54,11 @@ pub(super) enum Resume {
     Untraced,
 }
 
-/// Attaches to a thread without stopping it. With `is_lasting`, the kernel also reports when the thread exits, executes
-/// a program or starts a thread.
+/// Attaches to a thread without stopping it. With `is_lasting`, the kernel also reports when the thread exits or starts
+/// a thread.
 pub(super) fn seize(tid: u32, is_lasting: bool) -> bool {
-    let events = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT | libc::PTRACE_O_TRACEEXEC;
-    let options = libc::PTRACE_O_TRACESYSGOOD | if is_lasting { events } else { 0 };
+    let events = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT;
+    let options = libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC | if is_lasting { events } else { 0 };
     // SAFETY: the data argument of `PTRACE_SEIZE` is an integer, not a pointer.
     unsafe { request(libc::PTRACE_SEIZE, tid, options as usize) }
 }
@@ -69,10 +69,26 @@ pub(super) fn interrupt(tid: u32) -> bool {
     unsafe { request(libc::PTRACE_INTERRUPT, tid, 0) }
 }
 
+/// Overwrites a word in the memory of a stopped thread. A read-only page is copied first, so no other process sees it.
+#[cfg(exec)]
+pub(super) fn poke(tid: u32, address: u64, word: u64) -> io::Result<()> {
+    // SAFETY: both arguments are integers to this process.
+    match unsafe { libc::ptrace(libc::PTRACE_POKEDATA, tid, address, word) } {
+        -1 => Err(io::Error::last_os_error()),
+        _ => Ok(()),
+    }
+}
+
 /// Waits until a traced thread stops or exits. Fails if no traced thread is left, or if a signal handler interrupts the
 /// wait.
 pub(super) fn wait() -> io::Result<Waited> {
     wait_for(-1, 0)?.ok_or_else(|| io::ErrorKind::Interrupted.into())
+}
+
+/// Like [`wait`], for one thread.
+#[cfg(exec)]
+pub(super) fn wait_for_thread(tid: u32) -> io::Result<Waited> {
+    wait_for(tid.cast_signed(), 0)?.ok_or_else(|| io::ErrorKind::Interrupted.into())
 }
 
 /// Checks whether a thread has stopped or exited, without blocking.

@@ -72,6 +72,11 @@ impl Call {
         Self(libc::user_regs_struct { rsi: self.0.rsi + done, rdx: self.0.rdx - done, ..self.0 })
     }
 
+    /// Returns the registers with which the `syscall` instruction at `rip` makes another system call.
+    pub(super) fn redirected(self, rip: u64, number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Self {
+        Self(libc::user_regs_struct { rip, rax: number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..self.0 })
+    }
+
     /// Marks the thread as not being in a system call. This keeps a later stop from changing the system call's result.
     pub(super) fn finished(self) -> Self {
         Self(libc::user_regs_struct { orig_rax: u64::MAX, ..self.0 })

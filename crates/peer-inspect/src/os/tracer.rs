@@ -1,4 +1,5 @@
-//! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers.
+//! Traces the threads of a process, either for the lifetime of the process or just long enough to read their registers
+//! or to prepare a new program.
 //!
 //! The kernel accepts ptrace requests only from the thread that attached, so each [`Session`] has its own thread. If a
 //! process is traced already, that same thread stops it when its stacks are sampled. The keeper must not be the tracer,
@@ -22,6 +23,8 @@
 
 mod alarm;
 mod blocking;
+#[cfg(exec)]
+mod program;
 mod repeat;
 mod rounds;
 mod session;
@@ -32,14 +35,20 @@ use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
 use alarm::Alarm;
+#[cfg(exec)]
+pub use program::{Execution, NewProgram};
 use session::{Observer, Session};
 pub(crate) use shared::{Difference, Facts, Halt};
-use shared::{HaltRequest, TracerState};
+use shared::{HaltRequest, Request, TracerState};
 
 use super::ptrace::Stop;
+use peer_base::os::procfs::Proc;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::READ;
+use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH, READ, STOP_POLL};
+
+/// The name of each tracing thread.
+const NAME: &str = "peer-tracer";
 
 static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 
@@ -47,13 +56,15 @@ static ALL: Mutex<Vec<Weak<Tracer>>> = Mutex::new(Vec::new());
 pub(crate) struct Tracer {
     pid: u32,
     shared: Arc<TracerState>,
-    requests: mpsc::Sender<HaltRequest>,
+    requests: mpsc::Sender<Request>,
 }
 
 impl Tracer {
     /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
     /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
     pub(crate) fn attach(pid: u32, observe: impl FnMut(&Stop) -> bool + Send + 'static) -> Option<Arc<Self>> {
+        // The thread that has followed the first `execve` may still be attached.
+        wait_for_own_tracer(pid, Deadline::after(LOOK_AT_CRASH));
         Self::begin(pid, None, Box::new(observe))
     }
 
@@ -76,7 +87,7 @@ impl Tracer {
                 session.follow(&shared.alarm, &inbox);
             }
         };
-        threads::spawn("peer-tracer", trace).ok()?;
+        threads::spawn(NAME, trace).ok()?;
         let tracer = Arc::new(Self { pid, shared: outcome.recv().ok()?, requests });
         let mut all = ALL.lock();
         all.retain(|tracer| tracer.strong_count() > 0);
@@ -96,9 +107,20 @@ impl Tracer {
     /// Asks the tracing thread to stop the threads `tids`. Returns `None` if tracing has ended.
     fn halt(&self, tids: &[u32], limit: Duration) -> Option<Halt> {
         let (request, answer) = HaltRequest::new(tids, limit);
-        self.requests.send(request).ok()?;
-        self.shared.alarm.set(Duration::ZERO);
+        self.send(Request::Halt(request));
         answer.recv_timeout(limit + READ).ok()
+    }
+
+    /// If tracing has ended, the request is dropped together with the sender of its answer.
+    fn send(&self, request: Request) {
+        if self.requests.send(request).is_ok() {
+            self.shared.alarm.set(Duration::ZERO);
+        }
+    }
+
+    fn of(pid: u32) -> Option<Arc<Self>> {
+        // The pid of an exited process may have been reused, so use the newest tracer with this pid.
+        ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid)
     }
 }
 
@@ -115,11 +137,54 @@ impl Drop for Tracer {
 /// A thread is omitted if it has exited, if the kernel refuses to trace it, or if it does not stop within `limit`. A
 /// thread can be slow to stop while it waits for a disk or a processor.
 pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
-    // The pid of an exited process may have been reused, so use the newest tracer with this pid.
-    let tracer = ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid);
-    tracer.and_then(|tracer| tracer.halt(tids, limit)).or_else(|| {
+    Tracer::of(pid).and_then(|tracer| tracer.halt(tids, limit)).or_else(|| {
         let (request, answer) = HaltRequest::new(tids, limit);
-        threads::spawn("peer-tracer", move || Session::brief(pid).halt(request)).ok()?;
+        threads::spawn(NAME, move || Session::brief(pid).halt(request)).ok()?;
         answer.recv_timeout(limit + READ).ok()
     })
+}
+
+/// Follows the thread `tid` through an `execve` that a seccomp filter has suspended, whether or not its process has a
+/// tracer of this library. Returns at once. If the thread cannot be traced, `refused` gets the reason, and the `execve`
+/// stays suspended.
+#[cfg(exec)]
+pub fn follow_exec(
+    tid: u32,
+    execution: Arc<dyn Execution>,
+    refused: impl FnOnce(std::io::Error) + Send + 'static,
+) -> std::io::Result<()> {
+    /// Each stack sample that is taken at the same moment can make one attempt fail.
+    const ATTEMPTS: usize = 5;
+    let follow = move || {
+        let pid = Proc::Id(tid).status()?.number("Tgid").map_or(tid, |pid| pid as u32);
+        let (alarm, deadline) = (Alarm::for_this_thread()?, Deadline::after(LOOK_AT_CRASH));
+        for _ in 0..ATTEMPTS {
+            let (sender, answer) = mpsc::channel();
+            let request = Request::Exec(tid, Arc::clone(&execution), sender);
+            Tracer::of(pid).inspect(|tracer| tracer.send(request));
+            if answer.recv() == Ok(true) || Session::brief(pid).exec(tid, &*execution, &alarm) {
+                return Ok(());
+            }
+            wait_for_own_tracer(tid, deadline);
+        }
+        let why = match tracer_of(tid) {
+            Some(tracer) => format!("`{tracer}` is tracing it already"),
+            None => "the kernel refuses `ptrace`".to_owned(),
+        };
+        Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, why))
+    };
+    threads::spawn(NAME, move || follow().unwrap_or_else(refused))
+}
+
+/// Waits until no thread of this library traces `tid`. It polls, because the kernel does not report a detach.
+fn wait_for_own_tracer(tid: u32, deadline: Deadline) {
+    while tracer_of(tid).is_some_and(|name| name == NAME) && !deadline.left().is_zero() {
+        std::thread::park_timeout(STOP_POLL);
+    }
+}
+
+/// Returns the name of the thread that traces `tid`.
+fn tracer_of(tid: u32) -> Option<String> {
+    let tracer = Proc::Id(tid).status().ok()?.number("TracerPid").filter(|tracer| *tracer != 0)?;
+    Some(Proc::Id(tracer as u32).text("comm").ok()?.trim_end().to_owned())
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::process_tag::ProcessTag;
 
-/// Prepares the interception of a new process's system calls, for a simulated disk. It runs in the keeper, and only it
+/// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the keeper, and only it
 /// knows the format of its argument.
 pub type Interceptor = fn(&[u8]) -> io::Result<Interception>;
 

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | a node is down or paused | every peer of the test, except a tool |
 //! | nothing listens on a port | a port in `ports`, `Ready::Tcp` or `Ready::Http` of a running node on this machine, if no process has a TCP listener or a UDP socket on it |
-//! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks and disks |
+//! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks, disks and clocks |
 //! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
 //!
 //! `pressure` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
+use peer_base::os::true_time;
 use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
 use peer_base::util::timeouts::BACKTRACE;
@@ -126,7 +127,7 @@ impl RecordingHook {
         // Call the callback of `failure::observe` first, so that it sees the state at the time of the panic. Capturing
         // the backtrace may block, and the state could change meanwhile.
         failure::met();
-        let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, SystemTime::now());
+        let (number, at) = (HAPPENED.fetch_add(1, Ordering::Relaxed) + 1, true_time());
         let location = info.location().map_or_else(|| UNKNOWN.to_owned(), ToString::to_string);
         let message = payload::message(info.payload());
         let is_printed = self.is_default && matches!(self.output, PanicOutput::Print);

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use peer_base::os::true_time;
 use peer_base::util::truncate;
 
 /// A reserved panic number. A backtrace request for this number returns the list of all panics. A node with an older
@@ -24,8 +25,7 @@ pub struct Listed<'a> {
 
 impl<'a> Listed<'a> {
     pub(super) fn line(number: u64, at: SystemTime, location: &str, message: &str) -> String {
-        let [at, now] =
-            [at, SystemTime::now()].map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros());
+        let [at, now] = [at, true_time()].map(|time| time.duration_since(UNIX_EPOCH).unwrap_or_default().as_micros());
         let message = truncate::start(message.lines().next().unwrap_or_default(), LONGEST);
         format!("{number}\t{at}\t{now}\t{location}\t{message}\n")
     }

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, UnwindSafe};
 use std::sync::{Arc, LazyLock, Weak};
 use std::time::SystemTime;
 
+use peer_base::os::true_time;
 use serde::{Deserialize, Serialize};
 
 use super::hook::{self, UNKNOWN};
@@ -114,7 +115,7 @@ pub fn caught_at(payload: Box<dyn Any + Send>) -> (RemotePanic, SystemTime) {
     // There is no record after `resume_unwind`, which runs no hook.
     let (location, number, at) = match hook::catch(&message) {
         Some(record) => (record.location, Some(record.number), record.at),
-        None => (UNKNOWN.to_owned(), None, SystemTime::now()),
+        None => (UNKNOWN.to_owned(), None, true_time()),
     };
     (RemotePanic { message, location, number, backtrace: None }, at)
 }

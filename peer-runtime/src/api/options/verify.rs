@@ -52,7 +52,7 @@ impl StartOptions {
             );
         }
         self.verify_erlang()?;
-        self.verify_disk()?;
+        self.verify_devices()?;
         self.verify_launcher()?;
         self.verify_program()?;
         self.verify_ready()?;
@@ -188,10 +188,13 @@ impl StartOptions {
         Ok(())
     }
 
-    fn verify_disk(&self) -> Result<(), Error> {
-        if self.disk
-            && (self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some())
-        {
+    fn verify_devices(&self) -> Result<(), Error> {
+        let is_elsewhere =
+            || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
+        if self.clock && is_elsewhere() {
+            return refuse("clock", true, "clock faults work only for a peer on this machine, outside containers");
+        }
+        if self.disk && is_elsewhere() {
             return refuse("disk", true, "a simulated disk works only for a peer on this machine, outside containers");
         }
         if self.disk && self.current_dir.is_some() {

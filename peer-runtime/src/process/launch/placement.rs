@@ -87,6 +87,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
     let stays = options.disk
+        || options.clock
         || options.exec.is_some()
         || options.program.is_some()
         || options.detached == Some(false)

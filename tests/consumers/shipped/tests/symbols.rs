@@ -14,6 +14,7 @@ const TEST_CRATES: [&str; 9] = [
     "peer_faults",
     "peer_report",
     "peer_keeper",
+    "peer_clock",
     "peer_disk",
     "peer_switch",
     "peer_inspect",

@@ -21,6 +21,11 @@ impl<'a> Mapping<'a> {
         self.rest.split(' ').nth(2)?.parse().ok()
     }
 
+    /// Whether this is the library that the kernel maps into each process.
+    pub fn is_vdso(&self) -> bool {
+        self.path().is_none() && self.rest.ends_with("[vdso]")
+    }
+
     /// Returns the path of the mapped file, if there is one.
     pub fn path(&self) -> Option<&'a str> {
         Some(&self.rest[self.rest.find('/')?..])

@@ -10,9 +10,11 @@ use peer_base::util::timeouts::Deadline;
 
 use super::alarm::Alarm;
 use super::blocking;
+#[cfg(exec)]
+use super::program::{self, Execution, NewProgram};
 use super::repeat::{Repair, Repeat};
 use super::rounds::{Rounds, THREADS_IN_TURN};
-use super::shared::{Difference, Facts, HaltRequest, TracerState};
+use super::shared::{Difference, Facts, HaltRequest, Request, TracerState};
 use super::sleeps::Sleep;
 use crate::os::processes::Seen;
 use crate::os::procfs::Proc;
@@ -84,7 +86,7 @@ impl Session {
         (!session.threads.is_empty()).then_some(session)
     }
 
-    /// A session for one [`halt`](Self::halt).
+    /// A session for one [`halt`](Self::halt) or one `exec`.
     pub(super) fn brief(pid: u32) -> Self {
         let (threads, repeats, started, lasting, rest_ends, is_refused) = Default::default();
         let (is_held, is_leaving, is_quiet) = (false, true, false);
@@ -106,7 +108,7 @@ impl Session {
     }
 
     /// Handles stops and requests until the process has exited or the tracer has detached from it.
-    pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<HaltRequest>) {
+    pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<Request>) {
         let (mut rounds, mut alarm_at) = (Rounds::new(Instant::now()), None);
         while !self.is_refused {
             let now = Instant::now();
@@ -132,7 +134,12 @@ impl Session {
             match requests.try_recv() {
                 Ok(request) => {
                     self.handle_pending();
-                    self.halt(request);
+                    match request {
+                        Request::Halt(request) => self.halt(request),
+                        // The requester waits for the answer.
+                        #[cfg(exec)]
+                        Request::Exec(tid, execution, answer) => drop(answer.send(self.exec(tid, &*execution, alarm))),
+                    }
                     alarm_at = None;
                     continue;
                 }
@@ -179,6 +186,40 @@ impl Session {
         let registers = |tid: &u32| Some((*tid, snapshot(*tid).ok()?.for_unwinding()));
         let threads = request.tids.iter().filter(|tid| !running.contains(tid)).filter_map(registers).collect();
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
+    }
+
+    /// Follows a thread through its suspended `execve`. Returns false, and leaves the thread suspended, if it cannot be
+    /// traced.
+    #[cfg(exec)]
+    pub(super) fn exec(&mut self, tid: u32, execution: &dyn Execution, alarm: &Alarm) -> bool {
+        self.seize(tid);
+        // If `execve` fails, the interruption stops the thread on its way back.
+        if !ptrace::interrupt(tid) {
+            return false;
+        }
+        // The interruption wakes the thread for a moment. Some kernels discard an answer that arrives in that moment.
+        let deadline = Deadline::after(peer_base::util::timeouts::STOPPED);
+        while crate::os::run_state(tid) == Some(crate::os::RunState::Runnable) && !deadline.left().is_zero() {
+            std::thread::park_timeout(Duration::from_micros(10));
+        }
+        execution.release();
+        alarm.set(peer_base::util::timeouts::LOOK_AGAIN);
+        // `execve` waits until the tracer has handled the exits of the other threads, and gives this thread the id `pid`.
+        while let Some(waited) =
+            program::next_event(&self.threads.keys().copied().chain([self.pid]).collect::<Vec<_>>())
+        {
+            let (waited, is_over) = match waited {
+                Waited::Stopped(Stop { cause: StopCause::Exec, .. }) => {
+                    (NewProgram::prepare(self.pid, execution), true)
+                }
+                Waited::Stopped(Stop { tid: other, .. }) | Waited::Gone(other) => (waited, other == tid),
+            };
+            self.handle(waited);
+            if is_over || self.is_refused {
+                break;
+            }
+        }
+        true
     }
 
     /// Whether rounds must be frequent even if the process is idle. That is so while the session has work to finish,

@@ -42,6 +42,14 @@ pub(crate) enum Difference {
     ForeignWait,
 }
 
+/// A job for a tracing thread.
+pub(super) enum Request {
+    Halt(HaltRequest),
+    /// Follow the `execve` of this thread, and answer whether the thread could be traced.
+    #[cfg(exec)]
+    Exec(u32, std::sync::Arc<dyn super::program::Execution>, mpsc::Sender<bool>),
+}
+
 pub(super) struct HaltRequest {
     pub(super) tids: Vec<u32>,
     pub(super) limit: Duration,

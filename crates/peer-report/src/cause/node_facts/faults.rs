@@ -1,4 +1,4 @@
-//! What the test has done to its nodes: stops, kills, restarts, signals, and faults of networks and disks.
+//! What the test has done to its nodes: stops, kills, restarts, signals, and faults of networks, disks and clocks.
 
 use std::time::Duration;
 

@@ -1,0 +1,21 @@
+//! The time of the machine, also in a node whose wall clock has a fault.
+
+use std::time::SystemTime;
+
+/// The seccomp filter of a peer lets a system call run if these are the high 32 bits of its first argument.
+pub const UNINTERCEPTED: u32 = u32::from_be_bytes(*b"peer");
+
+/// Reads the machine's wall clock. Use it for a time that a report compares with those of other processes.
+pub fn true_time() -> SystemTime {
+    #[cfg(all(linux_backend, target_arch = "x86_64"))]
+    {
+        // The kernel ignores the high bits of a clock id.
+        let clock = u64::from(UNINTERCEPTED) << 32 | libc::CLOCK_REALTIME as u64;
+        let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+        // SAFETY: the kernel writes one `timespec` to `now`.
+        if unsafe { libc::syscall(libc::SYS_clock_gettime, clock, &raw mut now) } == 0 {
+            return SystemTime::UNIX_EPOCH + std::time::Duration::new(now.tv_sec as u64, now.tv_nsec as u32);
+        }
+    }
+    SystemTime::now()
+}

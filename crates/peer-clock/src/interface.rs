@@ -1,0 +1,31 @@
+//! The values that a clock exchanges with its owner.
+
+use std::io;
+use std::panic::RefUnwindSafe;
+use std::time::Duration;
+
+use peer_report::facts::clock_fault::ClockFault;
+use tokio::sync::oneshot;
+
+/// A way in which a process escapes from its clock.
+pub enum Event {
+    /// A process reads the true time.
+    Missed { process: String, why: String },
+    /// A program makes a system call that does not follow the faults of the clock.
+    Unfollowed { program: String, call: &'static str },
+}
+
+pub type Observer = Box<dyn Fn(Event) + Send + Sync>;
+
+/// Completes when the first program of a peer has been prepared. It has an error if that process cannot be traced.
+pub type FirstExec = oneshot::Receiver<io::Result<()>>;
+
+/// Tells whether a process has read a wrong time, or has had a deadline on the clock, during a fault.
+pub type Witness = Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>;
+
+/// A fault, and the reading of the monotonic clock at which it began.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Injected {
+    pub fault: ClockFault,
+    pub at: Duration,
+}

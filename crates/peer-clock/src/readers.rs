@@ -1,0 +1,52 @@
+//! Finds out which faults a process has read. A read causes no event: it only leaves its version in the shared memory.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use peer_base::util::mutex::Mutex;
+
+use crate::formula::Formula;
+use crate::interface::{Injected, Witness};
+use crate::os::page::Pages;
+
+pub(crate) struct Readers {
+    pub(crate) pages: Pages,
+    /// The faults that make the published formula wrong, and that are not known to have been read.
+    unread: Mutex<Vec<(Injected, Arc<AtomicBool>)>>,
+}
+
+impl Readers {
+    pub(crate) fn new(pages: Pages) -> Arc<Self> {
+        Arc::new(Self { pages, unread: Mutex::default() })
+    }
+
+    /// Publishes a formula, which contains the earlier faults for which `stays` is true.
+    pub(crate) fn publish(&self, make: impl FnOnce() -> Formula, stays: impl Fn(&Injected) -> bool) -> Formula {
+        let mut unread = self.unread.lock();
+        self.collect(&mut unread);
+        let formula = self.pages.publish(make);
+        unread.retain(|(fault, _)| !formula.is_true() && stays(fault));
+        formula
+    }
+
+    /// Watches a fault that has just been published. The result does not keep the shared memory open.
+    pub(crate) fn watch(self: &Arc<Self>, fault: Injected) -> Witness {
+        let (readers, is_read) = (Arc::downgrade(self), Arc::<AtomicBool>::default());
+        self.unread.lock().push((fault, Arc::clone(&is_read)));
+        Box::new(move || {
+            readers.upgrade().inspect(|readers| readers.update());
+            is_read.load(Ordering::Acquire)
+        })
+    }
+
+    /// Passes the reads so far on to the witnesses.
+    pub(crate) fn update(&self) {
+        self.collect(&mut self.unread.lock());
+    }
+
+    fn collect(&self, unread: &mut Vec<(Injected, Arc<AtomicBool>)>) {
+        if self.pages.was_read() {
+            unread.drain(..).for_each(|(_, is_read)| is_read.store(true, Ordering::Release));
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! The faults of wall clocks. CI runs this executable as an ordinary user, so it needs no file of the repository.
+#![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
+
+mod escapes;
+mod etcd;
+mod faults;
+mod nemesis;
+mod reports;
+mod runtimes;
+mod starts;
+mod subject;
+mod waits;
+
+use peer::prelude::*;
+
+#[init_per_suite]
+async fn the_machine_allows_clocks() {
+    // This process is a peer with a clock, and so cannot give one to its own peers.
+    if std::env::var_os("IS_SERVER").is_some() {
+        return;
+    }
+    let error = match ct_peer!({ clock: true }).await {
+        Ok(node) => return node.stop().await.unwrap(),
+        Err(error) => error,
+    };
+    let is_refused = error.is_bad_option() || error.to_string().contains("the kernel refuses");
+    assert!(is_refused && std::env::var_os("CI").is_none(), "{error}");
+    skip(error.to_string());
+}
+
+peer::main!();

@@ -1,0 +1,86 @@
+//! The clock faults of the nemesis.
+
+use std::future::pending;
+use std::sync::Mutex;
+
+use peer::nemesis::{Fault, Nemesis};
+use peer::prelude::*;
+use support::dumps::{bundles, dumping, text};
+use support::{Folder, driven, run, says};
+
+use crate::subject::{HOUR, hours_ahead};
+
+const MOMENT: std::ops::Range<Duration> = Duration::from_millis(1)..Duration::from_millis(1);
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn overlapping_faults_add_up_and_each_undoes_only_itself(nodes: Nodes) -> peer::Result {
+    static SEEN: Mutex<Vec<i64>> = Mutex::new(Vec::new());
+    let look = async |node: Peer| {
+        let hours = hours_ahead(&node).await;
+        SEEN.lock().unwrap().push(hours);
+        Ok(())
+    };
+    let schedule = "peer schedule 5
+        start advance_clock 2h 0 for 30ms
+        start set_back_clock 8h 0 for 300ms
+        custom look 0 for 100ms
+        wait 10ms
+        custom look 0 for 1ms
+        end";
+    nodes[0].clock().advance(HOUR).await?;
+    let nemesis = Nemesis::new(&nodes).faults([Fault::custom("look", look, async |_| Ok(()))]);
+    nemesis.schedule(schedule).run(Duration::ZERO, pending()).await?;
+    assert_eq!(*SEEN.lock().unwrap(), [-5, -7]);
+    assert_eq!(hours_ahead(&nodes[0]).await, 1);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks)]
+#[ignore = "another test runs it"]
+async fn fears_the_past(nodes: Nodes) -> peer::Result {
+    let harmless = [Fault::advance_clock(HOUR), Fault::drift_clock(1.5), Fault::strobe_clock(HOUR, MOMENT.start)];
+    let harmful = Fault::set_back_clock(HOUR).lasting(Duration::from_secs(20)..Duration::from_secs(20));
+    let workload = async {
+        while hours_ahead(&nodes[0]).await >= 0 {}
+        Err("it is in the past".into())
+    };
+    let nemesis = Nemesis::new(&nodes).faults(harmless.into_iter().chain([harmful])).gaps(MOMENT).lasting(MOMENT);
+    nemesis.run(Duration::ZERO, workload).await
+}
+
+#[peer_test(timetrap = "3m")]
+async fn clock_faults_are_shrunk_and_replayed() {
+    let [first, again] = [(); 2].map(|()| Folder::new());
+    let ran = run(dumping(driven!("fears_the_past"), &first).envs([("PEER_SHRINK", "10m"), ("PEER_SEED", "7")]));
+    ran.failed().says(&["shrunk to 1 fault"]);
+    let [(bundle, _)] = bundles(&first);
+    says(text(bundle.join("schedule.txt")), &["drift_clock 1.5 0 for", "strobe_clock 1h every 1ms 0 for"]);
+    says(text(bundle.join("shrunk.txt")), &["peer schedule 5\n", "set_back_clock 1h 0 for"]);
+    let replay = run(dumping(driven!("fears_the_past"), &again).env("PEER_NEMESIS", bundle.join("shrunk.txt")));
+    replay.failed().says(&["it is in the past"]);
+}
+
+#[peer_test(nodes = 1, clocks)]
+#[ignore = "another test runs it"]
+async fn reads_no_clock(nodes: Nodes) -> peer::Result {
+    let nemesis = Nemesis::new(&nodes).gaps(MOMENT).lasting(MOMENT);
+    nemesis.faults([Fault::advance_clock(HOUR)]).run(Duration::ZERO, pending()).await
+}
+
+#[peer_test]
+async fn an_unread_fault_is_one_warning() {
+    let printed = run(&mut driven!("reads_no_clock")).passed().text();
+    assert_eq!(printed.matches("no effect").count(), 1, "{printed}");
+}
+
+/// The node reads no clock, so a clock fault would fail this strict test.
+#[peer_test(nodes = 1, clocks, strict)]
+async fn the_default_faults_leave_the_clocks_alone(nodes: Nodes) -> peer::Result {
+    Nemesis::new(&nodes).gaps(MOMENT).lasting(MOMENT).run(Duration::from_millis(10), pending()).await
+}
+
+#[peer_test(nodes = 1)]
+async fn a_clock_fault_needs_clocks(nodes: Nodes) {
+    let result = Nemesis::new(&nodes).faults([Fault::drift_clock(2.0)]).run(Duration::ZERO, pending()).await;
+    says(result.unwrap_err(), &["`drift_clock 2`", "add `clocks` to `#[peer_test]`"]);
+}

@@ -1,0 +1,80 @@
+//! Waits with a deadline on the wall clock end by the node's clock.
+
+use peer::prelude::*;
+use support::{DEADLINE, until};
+
+use crate::subject::{HOUR, answer, ask, in_c};
+
+const WAITS: [&str; 6] = ["condition", "mutex", "semaphore", "futex", "sleep", "timerfd"];
+
+/// Lets the subject wait for an hour.
+async fn begin(subject: &Peer, wait: &str) {
+    subject.input(format!("{wait} {}\n", HOUR.as_millis())).unwrap();
+    assert_eq!(subject.next_line().timeout(DEADLINE).await.unwrap().text(), "waiting");
+    let call = if wait == "timerfd" { "0 " } else { "2" }; // read; futex and clock_nanosleep
+    let path = format!("/proc/{}/syscall", subject.os_pid().unwrap());
+    until("the wait", async || std::fs::read_to_string(&path).unwrap().starts_with(call)).await;
+}
+
+#[track_caller]
+fn assert_timed_out(wait: &str, answer: &[i64]) {
+    assert!(answer[0] == i64::from(libc::ETIMEDOUT) && answer[1] >= 0, "{wait}: {answer:?}");
+}
+
+#[peer_test(strict)]
+async fn a_wait_neither_hangs_nor_ends_early() -> peer::Result {
+    let subject = in_c(&[]).await;
+    let all_time_out = async || {
+        for wait in WAITS {
+            assert_timed_out(wait, &ask(&subject, &format!("{wait} 30")).await);
+        }
+    };
+    all_time_out().await;
+    subject.clock().advance(HOUR).await?;
+    all_time_out().await;
+    subject.clock().set_back(2 * HOUR).await?;
+    all_time_out().await;
+    subject.clock().drift(0.5).await?;
+    all_time_out().await;
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_jump_moves_the_end_of_a_wait_and_a_pause_does_not_end_it() -> peer::Result {
+    let subject = in_c(&[]).await;
+    for wait in WAITS {
+        begin(&subject, wait).await;
+        subject.clock().set_back(HOUR).await?;
+        subject.clock().advance(2 * HOUR).await?;
+        assert_timed_out(wait, &answer(&subject).await);
+
+        begin(&subject, wait).await;
+        subject.pause().await?;
+        let status = format!("/proc/{}/status", subject.os_pid().unwrap());
+        until("the stop", async || std::fs::read_to_string(&status).unwrap().contains("State:\tT")).await;
+        subject.resume().await?;
+        subject.clock().advance(HOUR).await?;
+        assert_timed_out(wait, &answer(&subject).await);
+    }
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn signals_and_invalid_deadlines_have_their_usual_results() -> peer::Result {
+    let subject = in_c(&[]).await;
+    for wait in ["semaphore", "futex", "sleep", "timerfd"] {
+        begin(&subject, wait).await;
+        subject.signal(Signal::Usr1)?;
+        assert_eq!(answer(&subject).await[0], i64::from(libc::EINTR), "{wait}");
+        assert_eq!(ask(&subject, &format!("{wait} -1")).await[0], i64::from(libc::EINVAL), "{wait}");
+    }
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn no_wake_up_is_lost() -> peer::Result {
+    let subject = in_c(&[]).await;
+    subject.clock().set_back(HOUR).await?;
+    assert_eq!(ask(&subject, "posts 1000").await, [0]);
+    Ok(())
+}
