@@ -12,8 +12,8 @@ use crate::os::caller::Caller;
 
 /// The time between two looks at a wait is a part of its age, within these limits.
 const SHORTEST_PAUSE: i64 = SECOND / 50_000;
-const LONGEST_PAUSE: i64 = SECOND / 200;
-const PART_OF_AGE: i64 = 4;
+const LONGEST_PAUSE: i64 = SECOND / 100;
+const PART_OF_AGE: i64 = 8;
 /// The time between two looks for a signal, which are more expensive.
 const SIGNAL_PAUSE: i64 = SECOND / 50;
 /// A futex wait ends after this time as if it was woken, which futex(2) allows. It may have missed a wake-up that left
