@@ -104,3 +104,28 @@ async fn a_call_that_times_out_in_a_held_sync_has_its_line() {
         .failed()
         .says(&["holding or delaying a sync", &format!("reports.rs:{line}")]);
 }
+
+#[peer_test(nodes = 1, disks)]
+#[ignore = "another test runs it"]
+async fn fails_after_a_triggered_fault(nodes: Nodes) -> peer::Result {
+    let workload = async {
+        while nodes[0].call(sync_log, ()).await.is_ok() {}
+        Err("the node is down".into())
+    };
+    let schedule = "peer schedule 4\npower_off it for 1min when synced *.log\nwait 1min\nend";
+    peer::nemesis::Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, workload).await
+}
+
+#[remote]
+fn sync_log() {
+    std::fs::File::create("17.log").unwrap().sync_all().unwrap();
+}
+
+#[peer_test]
+async fn a_triggered_disk_fault_has_one_band_which_names_the_synced_file() {
+    let report = run(&mut driven!("fails_after_a_triggered_fault")).failed().stdout;
+    let bands: Vec<_> =
+        report.lines().skip_while(|line| *line != "faults:").skip(1).take_while(|line| !line.is_empty()).collect();
+    assert_eq!(bands.len(), 1, "{report}");
+    says(bands[0], &["power loss", r#"after it synced "17.log""#]);
+}

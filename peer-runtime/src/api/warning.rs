@@ -116,7 +116,7 @@ impl Warning {
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
             UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | NotRestarted(_) => Self::History,
-            FaultNotRun(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
+            FaultNotRun(_) | FaultIdle(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
             NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,

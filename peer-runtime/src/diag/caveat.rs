@@ -28,6 +28,8 @@ pub enum Doubt {
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
     FaultNotRun(String),
+    /// The nemesis injected this fault, but it never found anything to act on.
+    FaultIdle(String),
     /// The nemesis never injected this fault, because its event did not occur while it was armed.
     TriggerNotFired(String),
     /// No fault of the nemesis's lane with these faults overlapped a fault of another lane.
@@ -129,10 +131,13 @@ impl fmt::Display for Doubt {
                 write!(f, "`finally` did not restart `{node}` after its kill, because its name is in use")
             }
             Self::FaultNotRun(fault) => {
-                write!(f, "the fault `{fault}` of the nemesis never ran or had no effect, so the test did not cover that fault")
+                write!(f, "the fault `{fault}` of the nemesis never ran, so the test did not cover that fault")
+            }
+            Self::FaultIdle(fault) => {
+                write!(f, "the fault `{fault}` of the nemesis never ran with any effect: it began, but found nothing to act on")
             }
             Self::TriggerNotFired(fault) => {
-                write!(f, "the trigger `{fault}` of the nemesis never fired or had no effect; check that a node produces its event")
+                write!(f, "the trigger `{fault}` of the nemesis never fired; check that a node produces its event")
             }
             Self::LaneAlone(faults) => {
                 write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")

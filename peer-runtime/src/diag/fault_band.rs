@@ -19,6 +19,14 @@ struct BandRecord {
 }
 
 impl FaultBand {
+    pub(crate) fn begun(&self) -> Instant {
+        self.0.begun
+    }
+
+    pub(crate) fn is_only_of(&self, node: &str) -> bool {
+        self.0.nodes == [node]
+    }
+
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
         let BandRecord { text, remark, nodes, begun, ended } = &*self.0;

@@ -41,8 +41,8 @@ pub(super) struct Cue {
 pub(super) enum Start {
     /// `planned` are the faults during which it is to begin, and `actual` those that are really in effect.
     Now { aimed: Aimed, planned: BTreeSet<usize>, actual: BTreeSet<usize> },
-    /// The event of its trigger has occurred on the node with this rank.
-    AfterEvent { source: usize, at: Instant },
+    /// The event of its trigger has occurred on the node with this rank. For a sync, `event` has the path itself.
+    AfterEvent { source: usize, event: Event, at: Instant },
 }
 
 /// The nodes that a fault hits, and the known holders of roles at that moment.
@@ -82,8 +82,12 @@ impl Conductor<'_, '_> {
                 step.target != Target::Source || self.cluster.check(&on_source()).is_ok()
             };
             let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source, faults, can_hit));
-            if let Some(index) = fired.filter(|_| !self.is_late()) {
-                self.cue(index, Start::AfterEvent { source, at });
+            if let Some(index) = fired.filter(|_| !self.is_late())
+                && let Some(event) = steps[index].event()
+            {
+                let event =
+                    if let Sign::Sync(path) = sign { Event::Sync(path.display().to_string()) } else { event.clone() };
+                self.cue(index, Start::AfterEvent { source, event, at });
             }
         };
         let hears_syncs = steps.iter().any(|step| matches!(step.event(), Some(Event::Sync(_))));
@@ -245,12 +249,12 @@ impl Aimed {
     }
 
     /// Names the roles that the fault hits, and its event on the node `source`.
-    pub(super) fn remark(&self, step: &Step, source: Option<&Peer>) -> String {
+    pub(super) fn remark(&self, step: &Step, source: Option<(&Peer, &Event)>) -> String {
         let roles = self.roles().map(|(role, node)| match self.hit.len() {
             1 => role.clone(),
             _ => format!("{} is {role}", node.handle.id().shown()),
         });
-        let event = step.event().zip(source).map(|(event, source)| {
+        let event = source.map(|(source, event)| {
             let verb = if matches!(event, Event::Line(_)) { "printed " } else { "" };
             let who = if step.target == Target::Source { "it" } else { source.handle.id().shown() };
             format!("after {who} {verb}{event}")

@@ -1,5 +1,6 @@
 //! Raises a caveat for each fault and each overlap that a run was to have, but did not have.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use peer_runtime::api::incidents::Incidents;
@@ -13,6 +14,8 @@ pub(super) struct Coverage<'a> {
     is_drawn: bool,
     /// For each step, the caveat that it never ran.
     not_run: Vec<Caveat>,
+    /// The caveats that replace those once a fault has begun, until it has an effect.
+    idle: RefCell<HashMap<(String, Option<usize>), Caveat>>,
     /// For each step, the caveat that its lane never overlapped another, if it has a lane.
     alone: Vec<Option<Caveat>>,
 }
@@ -38,7 +41,7 @@ impl<'a> Coverage<'a> {
         let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
         let alone = lanes.iter().map(|lane| lane.map(|lane| of_lane[&lane].clone())).collect();
-        Self { incidents, steps, is_drawn, not_run, alone }
+        Self { incidents, steps, is_drawn, not_run, idle: RefCell::default(), alone }
     }
 
     /// Withdraws the caveats about triggers, for a campaign, which judges them after its last round.
@@ -46,9 +49,22 @@ impl<'a> Coverage<'a> {
         self.not_run.iter().zip(self.steps).filter(|(_, step)| step.trigger.is_some()).for_each(|it| it.0.withdraw());
     }
 
+    pub(super) fn began(&self, step: usize) {
+        if self.not_run[step].standing().is_some() {
+            let key = self.key(step);
+            self.idle.borrow_mut().insert(key.clone(), self.incidents.raise(Doubt::FaultIdle(key.0)));
+            self.not_run[step].withdraw();
+        }
+    }
+
+    /// Returns the name of a step's fault, and the step itself unless it shares its caveat.
+    fn key(&self, step: usize) -> (String, Option<usize>) {
+        if self.is_drawn { (self.steps[step].fault(), None) } else { (self.steps[step].to_string(), Some(step)) }
+    }
+
     /// Records that `step` took effect. It was to begin during the steps `planned`, and did begin during `actual`.
     pub(super) fn ran(&self, step: usize, planned: &BTreeSet<usize>, actual: &BTreeSet<usize>) {
-        self.not_run[step].withdraw();
+        self.idle.borrow().get(&self.key(step)).inspect(|caveat| caveat.withdraw());
         for other in actual.iter().filter(|other| self.steps[**other].trigger.is_none()) {
             [step, *other].iter().filter_map(|step| self.alone.get(*step)?.as_ref()).for_each(Caveat::withdraw);
         }
@@ -68,6 +84,7 @@ mod tests {
         let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
         let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
         let coverage = Coverage::new(&incidents, &schedule.steps, is_drawn, lanes);
+        (0..3).for_each(|step| coverage.began(step));
         coverage.ran(0, &[].into(), &[].into());
         coverage.ran(1, &[0].into(), &[].into());
         coverage.ran(2, &[0, 1].into(), &[1].into());
@@ -79,6 +96,18 @@ mod tests {
         let line = "the lane of the nemesis with `kill` never overlapped a fault of another lane";
         assert_eq!(lines(true, &[0, 1, 2].map(Some)), [line]);
         assert!(lines(true, &[]).is_empty());
+    }
+
+    #[test]
+    fn a_trigger_without_an_effect_differs_from_one_that_never_fired() {
+        let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\nkill it for 1s when b\nend";
+        let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
+        let coverage = Coverage::new(&incidents, &schedule.steps, true, &[]);
+        (1..3).for_each(|step| coverage.began(step));
+        let lines: Vec<_> = incidents.unsettled().iter().map(ToString::to_string).collect();
+        assert!(matches!(&lines[..], [a, b] if a.contains("never fired") && b.contains("it began")), "{lines:?}");
+        coverage.ran(2, &[].into(), &[].into());
+        assert_eq!(incidents.unsettled().len(), 1);
     }
 
     #[test]

@@ -107,7 +107,7 @@ impl<'a> Injector<'a> {
                 self.run_custom(index, custom, &members, took_effect).await
             }
             Action::Slow(share) => self.run_slow(index, *share, &members, took_effect).await,
-            _ => self.run_built_in(index, &members, took_effect).await,
+            _ => self.run_built_in(index, &members, remark, took_effect).await,
         };
         band.inspect(FaultBand::end);
         result
@@ -119,15 +119,13 @@ impl<'a> Injector<'a> {
         self.overlapped.borrow().contains(&index) || self.steps[index].trigger.is_some()
     }
 
-    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node,
-    /// so it needs this one only for a remark.
+    /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node.
     fn band(&self, Step { action, target, .. }: &Step, members: &[&Member], remark: &str) -> Option<FaultBand> {
         let label = match action {
             _ if members.is_empty() => return None,
             Action::Custom(name) => name.clone(),
             Action::Kill | Action::Pause | Action::Slow(_) => action.to_string(),
-            _ if remark.is_empty() => return None,
-            _ => action.configured(),
+            _ => return None,
         };
         let shown = members.iter().map(|member| member.node.handle.id().shown()).collect::<Vec<_>>().join(", ");
         let text = if *target == Target::All { format!("{label} all") } else { format!("{shown}: {label}") };
@@ -185,10 +183,17 @@ impl<'a> Injector<'a> {
         slowed.map_err(|error| self.not_begun(index, error))
     }
 
-    async fn run_built_in(&self, index: usize, members: &[&Member], took_effect: impl FnOnce()) -> Result<(), Error> {
+    async fn run_built_in(
+        &self,
+        index: usize,
+        members: &[&Member],
+        remark: &str,
+        took_effect: impl FnOnce(),
+    ) -> Result<(), Error> {
         let bands = RefCell::new(Vec::new());
-        let (effects, begun) =
-            self.hindering(at_once(members, async |member| unless_down(self.begin(index, member, &bands).await))).await;
+        let (effects, begun) = self
+            .hindering(at_once(members, async |member| unless_down(self.begin(index, member, remark, &bands).await)))
+            .await;
         match begun {
             Ok(()) => self.last(index, effects.contains(&Some(true)).then_some(took_effect)).await,
             Err(_) => self.stop.send_modify(|stop| *stop = true),
@@ -200,8 +205,15 @@ impl<'a> Injector<'a> {
     }
 
     /// Injects a built-in fault into one node. Returns whether that had an effect.
-    async fn begin(&self, index: usize, member: &Member, bands: &RefCell<Vec<FaultBand>>) -> Result<bool, Error> {
+    async fn begin(
+        &self,
+        index: usize,
+        member: &Member,
+        remark: &str,
+        bands: &RefCell<Vec<FaultBand>>,
+    ) -> Result<bool, Error> {
         let (Some(mut turn), node) = (member.turn().await, &member.node) else { return Ok(false) };
+        let add_remark = || self.cluster.scope.last_band_of(&node.handle.id().name).inspect(|band| band.remark(remark));
         match &self.steps[index].action {
             Action::Pause => {
                 let is_up = !member.is_down();
@@ -213,6 +225,7 @@ impl<'a> Injector<'a> {
             }
             Action::DelaySyncs(delay) => {
                 node.disk().delay_syncs(*delay).await?;
+                add_remark();
                 turn.hold(index, Hold::SlowSyncs(*delay));
             }
             action @ (Action::PowerOff | Action::TornPowerOff(_)) => {
@@ -220,6 +233,7 @@ impl<'a> Injector<'a> {
                 turn.end_restart().await?;
                 let loss = node.disk().power_off(tear.map(|seed| seed.wrapping_add(member.rank))).await?;
                 turn.hold(index, Hold::Down);
+                add_remark();
                 self.evidence.borrow_mut().lost_power(index, &node.handle.id().name, loss);
             }
             action => {
@@ -232,6 +246,7 @@ impl<'a> Injector<'a> {
                     bands
                         .borrow_mut()
                         .push(self.begin_band(format!("{}: {text}", node.handle.id().shown()), &[member]));
+                    add_remark();
                     let is_damaged = result.is_ok();
                     self.evidence.borrow_mut().damaged(index, &node.handle.id().name, result);
                     return Ok(is_damaged);

@@ -23,7 +23,7 @@ use super::inject::Injector;
 use super::injection::Injection;
 use super::recovery::{Recovery, Stall};
 use super::roles::Roles;
-use super::schedule::{Action, Step, Target};
+use super::schedule::{Action, Event, Step, Target};
 use super::trial::{Plan, Trial};
 
 pub(super) struct Player<'a> {
@@ -151,37 +151,39 @@ impl<'a> Player<'a> {
     ) -> Result<(), Error> {
         let run = async |Cue { index, opens_episode, start }| {
             let step: &Step = &steps[index];
-            let inject = async |aimed: Aimed, source: Option<usize>, [planned, actual]: [BTreeSet<usize>; 2]| {
-                let played = aimed.played(step, &self.cluster);
-                injector.evidence.borrow_mut().began(index, played.clone(), opens_episode);
-                let (roles, began) =
-                    (aimed.roles().map(|it| it.0.clone()).collect(), self.cluster.scope.since().elapsed());
-                self.trial.injected.lock().push(Injection {
-                    index,
-                    played,
-                    roles,
-                    took_effect: false,
-                    began,
-                    healed: None,
-                });
-                let remark = aimed.remark(step, source.map(|rank| &self.cluster.nodes[rank]));
-                let took_effect = || {
-                    coverage.ran(index, &planned, &actual);
-                    self.trial.update(index, |injection| injection.took_effect = true);
+            let inject =
+                async |aimed: Aimed, source: Option<(usize, &Event)>, [planned, actual]: [BTreeSet<usize>; 2]| {
+                    let played = aimed.played(step, &self.cluster);
+                    injector.evidence.borrow_mut().began(index, played.clone(), opens_episode);
+                    let (roles, began) =
+                        (aimed.roles().map(|it| it.0.clone()).collect(), self.cluster.scope.since().elapsed());
+                    self.trial.injected.lock().push(Injection {
+                        index,
+                        played,
+                        roles,
+                        took_effect: false,
+                        began,
+                        healed: None,
+                    });
+                    let remark = aimed.remark(step, source.map(|(rank, event)| (&self.cluster.nodes[rank], event)));
+                    coverage.began(index);
+                    let took_effect = || {
+                        coverage.ran(index, &planned, &actual);
+                        self.trial.update(index, |injection| injection.took_effect = true);
+                    };
+                    let result = injector.run(index, &aimed.hit, &remark, took_effect).await;
+                    if result.is_err() {
+                        self.stop.send_replace(true);
+                    }
+                    self.trial.update(index, |injection| injection.healed = Some(self.cluster.scope.since().elapsed()));
+                    self.recovery.fault_ended();
+                    result
                 };
-                let result = injector.run(index, &aimed.hit, &remark, took_effect).await;
-                if result.is_err() {
-                    self.stop.send_replace(true);
-                }
-                self.trial.update(index, |injection| injection.healed = Some(self.cluster.scope.since().elapsed()));
-                self.recovery.fault_ended();
-                result
-            };
             let result = match start {
                 Start::Now { aimed, planned, actual } => inject(aimed, None, [planned, actual]).await,
-                Start::AfterEvent { source, at } => {
+                Start::AfterEvent { source, event, at } => {
                     self.after_event(step, source, at, async |aimed| {
-                        inject(aimed, Some(source), Default::default()).await
+                        inject(aimed, Some((source, &event)), Default::default()).await
                     })
                     .await
                 }

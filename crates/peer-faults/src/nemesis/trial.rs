@@ -101,6 +101,11 @@ impl Trial {
         self.injected.lock().iter().filter(|injection| injection.took_effect).cloned().collect()
     }
 
+    /// Returns the triggers that have fired, each with whether it had an effect.
+    pub(crate) fn fired(&self) -> Vec<(String, bool)> {
+        self.injected.lock().iter().filter_map(|it| Some((it.trigger()?, it.took_effect))).collect()
+    }
+
     /// Counts the operations of all histories.
     pub(crate) fn operations(&self) -> usize {
         self.histories.lock().iter().map(|history| history.begun()).sum()

@@ -93,8 +93,8 @@ struct Rounds<'a> {
     tally: Mutex<Tally>,
     /// The round that stands for a campaign without findings.
     last: Mutex<Option<Last>>,
-    /// The triggers that have fired.
-    fired: Mutex<BTreeSet<String>>,
+    /// The triggers that have fired, each with whether it then had an effect.
+    fired: Mutex<BTreeSet<(String, bool)>>,
     /// Held while a round waits for slots, so that each test waits with only one round.
     turn: Mutex<()>,
 }
@@ -165,7 +165,7 @@ impl Rounds<'_> {
         if let Some((guide, log)) = self.guide.as_ref().zip(log) {
             guide.lock().learn(std::mem::take(&mut log.lock()), &injected);
         }
-        self.fired.lock().extend(injected.iter().filter_map(|injection| injection.trigger()));
+        self.fired.lock().extend(ran.trial.fired());
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
         let has_failed = ran.cause.is_some() && !is_inconclusive;
         self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed });
@@ -219,15 +219,19 @@ impl Rounds<'_> {
         summary.line()
     }
 
-    /// Returns the triggers of the test that have not fired so far, unless the test expects that.
+    /// Returns the triggers of the test that have had no effect so far, unless the test expects that.
     fn unfired(&self, Expected { triggers, policy, .. }: &Expected) -> Vec<String> {
-        triggers.difference(&self.fired.lock()).filter(|_| !policy.allows(Warning::Fault)).cloned().collect()
+        let is_idle = |fault: &&String| !self.fired.lock().contains(&((*fault).clone(), true));
+        triggers.iter().filter(is_idle).filter(|_| !policy.allows(Warning::Fault)).cloned().collect()
     }
 
     /// Returns the warnings about what the whole campaign has not tested.
     fn doubts(&self, expected: &Expected) -> Vec<String> {
-        let mut lines: Vec<_> =
-            self.unfired(expected).into_iter().map(|it| Doubt::TriggerNotFired(it).to_string()).collect();
+        let doubt = |fault: String| match self.fired.lock().contains(&(fault.clone(), false)) {
+            true => Doubt::FaultIdle(fault),
+            false => Doubt::TriggerNotFired(fault),
+        };
+        let mut lines: Vec<_> = self.unfired(expected).into_iter().map(|it| doubt(it).to_string()).collect();
         let has_starved = self.time_left().is_zero() && expected.has_time && self.begun.load(Ordering::Relaxed) == 1;
         if has_starved && !expected.policy.allows(Warning::Fault) {
             lines.push(

@@ -137,7 +137,7 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
         Step::Name | Step::Fork | Step::Execute => error,
         Step::Intercept => io::Error::new(
             io::ErrorKind::ResourceBusy,
-            format!("the kernel refuses the seccomp listener that the options `disk` and `clock` need: {error}"),
+            format!("the kernel refuses the seccomp listener that the option `disk` needs, as does `clock`: {error}"),
         ),
         Step::Network => io::Error::new(io::ErrorKind::NetworkDown, format!("cannot join its network: {error}")),
         Step::Directory => not_entered(&error),

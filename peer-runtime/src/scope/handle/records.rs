@@ -96,6 +96,13 @@ impl Scope {
         self.0.records.bands.lock().push(band.clone(), 1);
     }
 
+    /// Returns the newest band that affects only this peer, which may belong to an enclosing group.
+    pub fn last_band_of(&self, node: &str) -> Option<FaultBand> {
+        let of_scope =
+            |scope: &Self| scope.0.records.bands.lock().iter().filter(|band| band.is_only_of(node)).last().cloned();
+        self.and_outer().filter_map(of_scope).max_by_key(FaultBand::begun)
+    }
+
     /// Returns the fault bands of this scope and its enclosing groups since this scope began, oldest first.
     pub fn bands(&self) -> Vec<BandSpan> {
         let mut spans = Vec::new();
