@@ -54,6 +54,8 @@ async fn passes_with_doubts(nodes: Nodes) -> peer::Result {
     clock.now();
     clock.heal().await?;
     hours_ahead(&nodes[0]).await;
+    clock.strobe(4 * HOUR, HOUR).await?;
+    clock.strobe(5 * HOUR, HOUR).await?;
     clock.advance(2 * HOUR).await?;
     hours_ahead(&nodes[0]).await;
     clock.advance(3 * HOUR).await?;
@@ -69,9 +71,14 @@ async fn passes_with_doubts(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_passing_test_warns_of_each_doubt() {
     let ran = run(&mut driven!("passes_with_doubts")).passed();
-    assert_eq!(ran.text().matches("had no effect").count(), 2, "{}", ran.text());
-    let warnings =
-        ["advance_clock 1h` had no", "advance_clock 3h` had no", "`subject` uses `timer_settime`", "did not get"];
+    assert_eq!(ran.text().matches("had no effect").count(), 3, "{}", ran.text());
+    let warnings = [
+        "advance_clock 1h` had no",
+        "advance_clock 3h` had no",
+        "`subject` uses `timer_settime`",
+        "4h every 1h` had no",
+        "did not get",
+    ];
     ran.says(&warnings);
     run(driven!("passes_with_doubts").env("PEER_STRICT", "1")).failed().says(&["strict"]);
 }

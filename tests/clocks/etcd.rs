@@ -4,10 +4,10 @@ use peer::prelude::*;
 use support::{DEADLINE, installed::installed};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-/// Returns whether the lease of two seconds exists, and how many it has left.
+/// Returns whether the lease of four seconds exists, and how many it has left.
 async fn lease(port: u16, method: &str) -> peer::Result<(bool, i64)> {
     let (mut stream, mut reply) = (tokio::net::TcpStream::connect(("127.0.0.1", port)).await?, String::new());
-    let request = format!("POST /v3/lease/{method} HTTP/1.0\r\nContent-Length: 16\r\n\r\n{{\"ID\":1,\"TTL\":2}}");
+    let request = format!("POST /v3/lease/{method} HTTP/1.0\r\nContent-Length: 16\r\n\r\n{{\"ID\":1,\"TTL\":4}}");
     stream.write_all(request.as_bytes()).await?;
     stream.read_to_string(&mut reply).await?;
     let body: serde_json::Value = serde_json::from_str(reply.split_once("\r\n\r\n").ok_or("no body")?.1)?;

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use peer::prelude::*;
 use support::{refused, says, until};
 
-use crate::subject::{HOUR, hours_ahead, now};
+use crate::subject::{HOUR, ask, hours_ahead, in_c, now};
 
 #[peer_test(nodes = 2, clocks, strict)]
 async fn a_fault_hits_one_node_even_while_it_is_down(nodes: Nodes) -> peer::Result {
@@ -64,6 +64,11 @@ async fn a_peer_without_the_option_has_no_clock(nodes: Nodes) -> peer::Result {
         &["`clock: true`", "on this machine"],
     );
     Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_peer_cannot_set_the_clock_of_the_machine() {
+    assert_eq!(ask(&in_c(&[]).await, "set").await, [i64::from(libc::EPERM)]);
 }
 
 #[remote]

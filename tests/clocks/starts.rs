@@ -93,6 +93,12 @@ async fn a_traced_server_passes_its_clock_on_from_any_thread() -> peer::Result {
     Ok(server.kill().await?)
 }
 
+#[peer_test(strict, timetrap = "5m")]
+async fn the_end_of_a_job_does_not_interrupt_the_exec_of_its_shell() {
+    let script = "n=0; while [ $n -lt 300 ] && /bin/sh -c ': & : & : & exec /bin/true'; do n=$((n + 1)); echo; done";
+    assert_eq!(answer(&shell(&format!("{script}; echo = $n; read _")).await).await, [300]);
+}
+
 #[peer_test(strict)]
 async fn a_missing_program_has_its_usual_error() {
     says(ct_peer!({ clock: true, program: "/no/such/program" }).await.unwrap_err(), &["No such file"]);

@@ -97,6 +97,8 @@ int main(int count, char **given) {
         else if (is("exec")) execute(NULL);
         else if (is("exec_in_thread")) pthread_create(&thread, NULL, execute, NULL), pthread_join(thread, NULL);
         else if (is("hide")) printf("= %d\n", prctl(PR_SET_DUMPABLE, 0));
+        // The time is invalid, so the kernel would not set it either.
+        else if (is("set")) printf("= %d\n", syscall(SYS_clock_settime, CLOCK_REALTIME, &(struct timespec){0, -1}) ? errno : 0);
         else if (is("fork")) {
             if (fork()) return wait(NULL) < 0;
             prctl(PR_SET_PDEATHSIG, SIGKILL), tell_time();

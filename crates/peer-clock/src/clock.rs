@@ -45,8 +45,9 @@ impl Clock {
             injected = begin();
             formula.with(injected)
         };
-        self.0.change(with_fault, |_| true);
-        Ok((injected, if self.formula().is_true() { Box::new(|| false) } else { self.0.readers.watch(injected) }))
+        let is_strobe = |fault| matches!(fault, ClockFault::Strobe { .. });
+        self.0.change(with_fault, |earlier| !(is_strobe(earlier.fault) && is_strobe(fault)));
+        Ok((injected, self.0.readers.watch(injected)))
     }
 
     /// Sets the clock to what it would be if it had had only these faults.
@@ -62,7 +63,7 @@ impl Clock {
     /// Returns the nanoseconds by which the clock is ahead at this moment, or `None` if it is and stays true.
     pub fn error(&self) -> Option<i64> {
         let (formula, now) = (self.formula(), time::monotonic());
-        (!formula.is_true()).then(|| formula.at(now) - now - formula.base)
+        (!formula.is_true()).then(|| formula.error(now))
     }
 
     fn formula(&self) -> Formula {

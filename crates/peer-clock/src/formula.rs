@@ -73,6 +73,11 @@ impl Formula {
         self.steady(now).saturating_add(if self.is_strobed(now) { self.strobe } else { 0 }).max(0)
     }
 
+    /// Returns by how much the clock is ahead of the true one.
+    pub(crate) fn error(&self, now: i64) -> i64 {
+        self.at(now) - now - self.base
+    }
+
     /// Returns the first reading of the monotonic clock, from `now` on, at which this clock has reached `deadline`.
     pub(crate) fn reaches(&self, deadline: i64, now: i64) -> i64 {
         let [strobed, steady] = [deadline.saturating_sub(self.strobe), deadline].map(|time| {

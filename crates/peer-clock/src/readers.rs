@@ -11,7 +11,7 @@ use crate::os::page::Pages;
 
 pub(crate) struct Readers {
     pub(crate) pages: Pages,
-    /// The faults that make the published formula wrong, and that are not known to have been read.
+    /// The faults in the published formula that are not known to have been read.
     unread: Mutex<Vec<(Injected, Arc<AtomicBool>)>>,
 }
 
@@ -25,7 +25,7 @@ impl Readers {
         let mut unread = self.unread.lock();
         self.collect(&mut unread);
         let formula = self.pages.publish(make);
-        unread.retain(|(fault, _)| !formula.is_true() && stays(fault));
+        unread.retain(|(fault, _)| stays(fault));
         formula
     }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
+use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_inspect::{Execution, NewProgram, follow_exec};
@@ -42,6 +43,10 @@ struct Forwarder {
 impl Service for Forwarder {
     fn rules(&self) -> &[Rule] {
         &self.rules
+    }
+
+    fn begin(&self, listener: &Listener) {
+        listener.receive_promptly();
     }
 
     fn receive(&self, listener: &Arc<Listener>, call: Notification) {
@@ -84,22 +89,29 @@ impl Server {
 
     fn serve(self: &Arc<Self>, caller: &Caller, state: &mut State, now: i64) -> io::Result<()> {
         let (pages, unfollowed) = (&self.clock.readers.pages, |call| self.clock.unfollowed(caller.pid(), call));
-        match calls::request(&caller.call) {
+        match calls::request(caller) {
             Request::Exec => Arc::new(Exec { server: Arc::clone(self), caller: caller.clone() }).follow(),
             Request::Pages => _ = caller.listener.answer_with_descriptor(&caller.call, pages, true),
             Request::Read(reading) => {
-                pages.mark_read();
+                if state.formula.error(now) != 0 {
+                    pages.mark_read();
+                }
                 caller.answer(Answer::Value(read(caller, &reading, &state.formula)?));
             }
             Request::Wait { clock, deadline, futex } => {
-                pages.mark_read();
                 let deadline = time::of_timespec(caller.read_timespec(deadline)?)? - time::lead_of(clock);
+                self.clock.has_deadline(&state.formula);
                 state.waits.push(Wait::new(caller.clone(), futex, deadline, &state.formula, now));
             }
             Request::SetTimer if timers::may_be_wall(caller) => {
-                pages.mark_read();
-                state.timers.set(caller, &state.formula, now, unfollowed)?;
+                if state.timers.set(caller, &state.formula, now, unfollowed)? {
+                    self.clock.has_deadline(&state.formula);
+                    caller.answer(Answer::Value(0));
+                } else {
+                    caller.answer(Answer::Continue);
+                }
             }
+            Request::SetClock => caller.answer(Answer::Error(Errno::PERM)),
             Request::Unfollowed(call) => {
                 unfollowed(call);
                 caller.answer(Answer::Continue);
@@ -113,15 +125,11 @@ impl Server {
     fn give_up(&self, caller: &Caller, error: &io::Error) {
         let is_invalid =
             error.kind() == io::ErrorKind::InvalidInput || Errno::from_io_error(error) == Some(Errno::FAULT);
-        if !is_invalid && caller.is_waiting() && Errno::from_io_error(error) != Some(Errno::SRCH) {
-            match calls::request(&caller.call) {
-                // Docker refuses `pidfd_getfd` by default.
-                Request::SetTimer => {
-                    self.clock.unfollowed(caller.pid(), "`timerfd_settime` on a descriptor that `peer` cannot copy")
-                }
-                _ => self
-                    .clock
-                    .missed(caller.pid(), format!("`peer` cannot access the arguments of its system calls: {error}")),
+        if !is_invalid && caller.is_waiting() {
+            match calls::request(caller) {
+                _ if processes::is_exiting(caller.pid()) => {}
+                Request::SetTimer => self.clock.unfollowed(caller.pid(), timers::INACCESSIBLE),
+                _ => self.clock.missed(caller.pid(), format!("`peer` cannot access its memory: {error}")),
             }
         }
         caller.answer(Answer::Continue);

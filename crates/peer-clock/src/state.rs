@@ -9,7 +9,7 @@ use crate::formula::Formula;
 use crate::interface::{Event, Injected, Observer};
 use crate::os::time;
 use crate::readers::Readers;
-use crate::timers::Timers;
+use crate::timers::{INACCESSIBLE, Timers};
 use crate::waits::Wait;
 
 pub(crate) struct Shared {
@@ -32,11 +32,19 @@ impl Shared {
         let State { formula, waits, timers } = &mut *self.state.lock();
         *formula = self.readers.publish(|| make(*formula), stays);
         let now = time::monotonic();
-        if timers.follow(formula, now) || !waits.is_empty() {
-            self.readers.pages.mark_read();
+        waits.retain(Wait::has_caller);
+        if timers.follow(formula, now, |pid| self.unfollowed(pid, INACCESSIBLE)) || !waits.is_empty() {
+            self.has_deadline(formula);
         }
         waits.iter_mut().for_each(|wait| wait.follow(formula, now));
         waits.retain_mut(|wait| wait.poll(now));
+    }
+
+    /// Notes that a process has a deadline on the clock, which counts as a read.
+    pub(crate) fn has_deadline(&self, formula: &Formula) {
+        if !formula.is_true() {
+            self.readers.pages.mark_read();
+        }
     }
 
     pub(crate) fn missed(&self, pid: u32, why: String) {

@@ -8,13 +8,15 @@ use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
 use peer_base::os::processes::{self, Seen};
 use peer_base::os::procfs::{Fields, Proc};
-use peer_seccomp::Answer;
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
 use crate::calls::is_wall;
-use crate::formula::Formula;
+use crate::formula::{Formula, SECOND};
 use crate::os::caller::Caller;
 use crate::os::time::{self, Timespec};
+
+/// Names a timer that cannot be set. Docker, for example, refuses `pidfd_getfd` by default.
+pub(crate) const INACCESSIBLE: &str = "a timerfd that `peer` cannot access";
 
 /// The timers that have not expired yet, by process and descriptor.
 #[derive(Default)]
@@ -39,23 +41,21 @@ pub(crate) fn may_be_wall(caller: &Caller) -> bool {
 }
 
 impl Timers {
-    /// Performs and answers a call of `timerfd_settime` with an absolute time. Calls `unfollowed` if a part of the
-    /// setting will not follow the clock.
+    /// Performs a call of `timerfd_settime` with an absolute time. Calls `unfollowed` if a part of the
+    /// setting will not follow the clock. Returns false if the call stops the timer, which the kernel must do.
     pub(crate) fn set(
         &mut self,
         caller: &Caller,
         clock: &Formula,
         now: i64,
         unfollowed: impl FnOnce(&'static str),
-    ) -> io::Result<()> {
+    ) -> io::Result<bool> {
         let ([fd, flags, new, old, ..], pid) = (caller.call.args, caller.pid());
         let (fd, flags, interval) = (fd as RawFd, flags as i32, caller.read_timespec(new)?);
         let deadline = time::of_timespec(caller.read_timespec(new + size_of::<Timespec>() as u64)?)?;
         self.0.retain(|key, timer| *key != (pid, fd) && timer.due > now);
-        // A deadline of zero stops the timer.
         if deadline == 0 {
-            caller.answer(Answer::Continue);
-            return Ok(());
+            return Ok(false);
         }
         let mut timer = Timer { started: started(pid), flags, interval, deadline, due: now };
         caller.write_unless_null(old, timer.arm(&copy(pid, fd)?, clock, now)?.as_flattened())?;
@@ -65,15 +65,24 @@ impl Timers {
         } else if interval != [0; 2] {
             unfollowed("`timerfd_settime` with an interval");
         }
-        caller.answer(Answer::Value(0));
-        Ok(())
+        Ok(true)
     }
 
-    /// Moves the timers after a change of the clock. Returns whether there were any.
-    pub(crate) fn follow(&mut self, clock: &Formula, now: i64) -> bool {
+    /// Moves the timers after a change of the clock. Returns whether there were any. Calls `lost` with each process whose
+    /// descriptors have become inaccessible.
+    pub(crate) fn follow(&mut self, clock: &Formula, now: i64, lost: impl Fn(u32)) -> bool {
         self.0.retain(|&(pid, fd), timer| {
-            let is_pending = timer.due > now && started(pid) == timer.started;
-            is_pending && copy(pid, fd).is_ok_and(|file| timer.is_in(&file) && timer.arm(&file, clock, now).is_ok())
+            timer.due > now
+                && started(pid) == timer.started
+                && match copy(pid, fd) {
+                    Ok(file) => timer.is_in(&file) && timer.arm(&file, clock, now).is_ok(),
+                    Err(error) => {
+                        if error.raw_os_error() != Some(libc::EBADF) && !processes::is_exiting(pid) {
+                            lost(pid);
+                        }
+                        false
+                    }
+                }
         });
         !self.0.is_empty()
     }
@@ -81,19 +90,20 @@ impl Timers {
 
 impl Timer {
     fn arm(&mut self, file: &OwnedFd, clock: &Formula, now: i64) -> io::Result<[Timespec; 2]> {
-        self.due = clock.reaches(self.deadline, now);
+        // The kernel would shorten a later time.
+        self.due = clock.reaches(self.deadline, now).min(i64::MAX - SECOND - time::base());
         // A deadline in the past stays there, because it sets the phase of an interval.
         let overdue = (clock.at(now) - self.deadline).max(0);
         let expiry = (self.due - overdue).saturating_add(time::base()).max(1);
         time::set_timer(file, self.flags, [self.interval, time::timespec(expiry)])
     }
 
-    /// Whether the file still has this setting. The filter does not report a `close`, nor a relative setting.
+    /// Whether the file still has this setting. The program may have closed it, given it a relative time, or set it
+    /// through another descriptor.
     fn is_in(&self, file: &OwnedFd) -> bool {
         let info = Proc::Own.descriptor_info(file.as_raw_fd()).unwrap_or_default();
-        has_wall_clock(&info)
-            && info.number_in(8, "settime flags") == Some(self.flags as u64)
-            && info.get("it_value") != Some("(0, 0)")
+        let (before, left, after) = (time::monotonic(), time::timer_left(file), time::monotonic());
+        has_wall_clock(&info) && left > 0 && (before..=after).contains(&(self.due - left))
     }
 }
 

@@ -60,7 +60,7 @@ impl NodeClock {
     pub(crate) fn begin(&self, operation: &str, fault: ClockFault) -> Result<Arc<ActiveFault>, Error> {
         self.check(operation)?;
         let mut active = self.active.lock();
-        let (was_wrong, name) = (self.clock.error().is_some(), &self.id.name);
+        let name = &self.id.name;
         // The band begins first, so that no consequence of the fault seems to precede it.
         let text = format!("{}: {fault}", self.id.shown());
         let band = FaultBand::begin(&text, vec![name.to_string()]);
@@ -70,10 +70,7 @@ impl NodeClock {
         self.escapes.lock().fault_began();
         self.owner.event(name, PeerEvent::Band(&band));
         self.note(&fault.to_string());
-        // A jump that undoes the others is a healing, which needs no reader.
-        if !was_wrong || self.clock.error().is_some() {
-            self.owner.event(name, PeerEvent::Caveat(unread.clone()));
-        }
+        self.owner.event(name, PeerEvent::Caveat(unread.clone()));
         let begun = Arc::new(ActiveFault { injected, band, unread });
         active.push(Arc::clone(&begun));
         Ok(begun)
@@ -108,7 +105,13 @@ impl NodeClock {
 
 impl WallClock for NodeClock {
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {
-        self.begin(operation, fault).map(drop)
+        let (was_wrong, begun) = (self.clock.error().is_some(), self.begin(operation, fault)?);
+        // A jump that undoes the others is a healing, which needs no reader.
+        if was_wrong && self.clock.error().is_none() {
+            begun.unread.withdraw();
+            self.heal()?;
+        }
+        Ok(())
     }
 
     fn heal(&self) -> Result<(), Error> {

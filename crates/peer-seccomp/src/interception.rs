@@ -27,6 +27,9 @@ use crate::os::{Answer, Filter, Listener, Notification, Rule};
 pub trait Service: Send + Sync {
     fn rules(&self) -> &[Rule];
 
+    /// Learns of a new listener, before its first system call.
+    fn begin(&self, _: &Listener) {}
+
     /// Takes a suspended system call. This must do nothing slow, because a signal can interrupt the next system call
     /// until the calling thread has received it.
     fn receive(&self, listener: &Arc<Listener>, notification: Notification);
@@ -109,6 +112,7 @@ fn accept(socket: Arc<UnixListener>, services: &[Arc<dyn Service>]) -> io::Resul
 }
 
 fn serve(listener: &Arc<Listener>, services: &[Arc<dyn Service>]) {
+    services.iter().for_each(|service| service.begin(listener));
     loop {
         let call = match listener.next() {
             Ok(Some(call)) => call,

@@ -25,6 +25,7 @@ const RECEIVE: Opcode = opcode::read_write::<libc::seccomp_notif>(b'!', 0);
 const SEND: Opcode = opcode::read_write::<libc::seccomp_notif_resp>(b'!', 1);
 const IS_VALID: Opcode = opcode::write::<u64>(b'!', 2);
 const ADD_DESCRIPTOR: Opcode = opcode::write::<libc::seccomp_notif_addfd>(b'!', 3);
+const SET_FLAGS: Opcode = opcode::write::<u64>(b'!', 4);
 
 /// A filter rule that selects a system call to suspend. A rule can also test two halves of its arguments. Unless a method
 /// says otherwise, it tests the low 32 bits.
@@ -214,6 +215,14 @@ impl Listener {
             Err(Errno::NOENT) => Ok(None),
             Err(errno) => Err(errno.into()),
         }
+    }
+
+    /// Makes a suspended thread hand its processor to the receiving thread, which leaves a signal far less time to
+    /// interrupt the call. Does nothing before Linux 6.6.
+    pub fn receive_promptly(&self) {
+        const SYNC_WAKE_UP: usize = 1;
+        // SAFETY: `SET_FLAGS` takes an integer.
+        unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
     }
 
     /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.

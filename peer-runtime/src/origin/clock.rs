@@ -32,13 +32,15 @@ use crate::faults::clock::WallClock;
 /// |---|---|
 /// | `time`, `gettimeofday`, and `clock_gettime` with `CLOCK_REALTIME`, `CLOCK_REALTIME_COARSE` or `CLOCK_TAI` | the peer's time, also as a direct system call |
 /// | a wall-clock deadline of a condition variable, semaphore, mutex or other futex, of `clock_nanosleep`, or of a timerfd | ends by the peer's clock; a jump moves the end |
-/// | a wall-clock deadline of a POSIX timer, message queue, priority-inheriting mutex, `futex_wait` or `futex_waitv`; `adjtimex` | the true time, and a warning |
+/// | a wall-clock deadline of a POSIX timer, message queue, priority-inheriting mutex, `futex_wait` or `futex_waitv`; `adjtimex`; `CLOCK_REALTIME_ALARM` | the true time, and a warning |
 /// | io_uring, in which `peer` cannot see whether there are wall-clock deadlines | the true time, and a warning |
 /// | an absolute timerfd with an interval or with `TFD_TIMER_CANCEL_ON_SET` | only its first expiry follows the clock, and a warning |
+/// | a running timerfd whose first descriptor is closed after `dup` or `fork` | later jumps do not move it |
+/// | a call that sets or adjusts the time | fails with `EPERM` even for root, so that no fault reaches the machine |
 /// | the times of files and packets | the true time, without a warning |
 ///
 /// These warnings appear only if the clock has had a fault. A test also warns of a fault during which no process read
-/// the clock or had a deadline on it. All are of the kind [`Warning::Fault`](crate::Warning::Fault).
+/// a wrong time or had a wall-clock deadline. All are of the kind [`Warning::Fault`](crate::Warning::Fault).
 ///
 /// # Errors
 /// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the clock would leave the

@@ -22,7 +22,7 @@ struct Data {
     formula: [AtomicI64; WORDS],
     /// Odd while the formula is being changed. A reader repeats its work if the version has changed meanwhile.
     version: AtomicI64,
-    /// The last version that a process has read.
+    /// The last version from which a process has read a wrong time.
     read: AtomicI64,
     /// The seconds by which `CLOCK_TAI` is ahead.
     tai: AtomicI64,
@@ -101,7 +101,7 @@ impl Pages {
         self.data().read.store(self.data().version.load(SeqCst), SeqCst);
     }
 
-    /// Whether a process has read the current formula.
+    /// Whether a process has read a wrong time from the current formula.
     pub(crate) fn was_read(&self) -> bool {
         self.data().read.load(SeqCst) == self.data().version.load(SeqCst)
     }
@@ -148,9 +148,8 @@ mod tests {
         };
         let bases = [1000, 1_800_000_000 * SECOND - 250, 7_000_000_000 * SECOND - 250];
         for formula in samples().flat_map(|formula| bases.map(|base| Formula { base, ..formula })) {
-            pages.publish(|| formula);
-            assert!(!pages.was_read());
             for now in (150..300).chain([SECOND - 1, 86_400 * SECOND + 123_456_789]) {
+                pages.publish(|| formula);
                 NOW.store(now, SeqCst);
                 let ([seconds, nanos], mut out) = (timespec(formula.at(now)), [0_i64; 5]);
                 let at = out.as_mut_ptr().expose_provenance();
@@ -160,8 +159,8 @@ mod tests {
                     time(at + 32, 0, 0, monotonic),
                 ];
                 assert_eq!((results, out), ([0, 0, seconds], [seconds, nanos, seconds, nanos / 1000, seconds]));
+                assert_eq!(pages.was_read(), formula.error(now) != 0);
             }
-            assert!(pages.was_read());
         }
     }
 }

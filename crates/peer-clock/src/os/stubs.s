@@ -88,9 +88,7 @@
     xor r9d, r9d
     imul rsi, [rsp], {SECOND}
     add rsi, [rsp + 8] // now
-    mov rdi, [r8 + {base}]
-    add rdi, [r8 + {offset}]
-    add rdi, rsi // the result
+    mov rdi, [r8 + {offset}] // the error of the clock
 
     cmp r9, [r8 + {drift}]
     je 3f
@@ -114,13 +112,16 @@
     add rdi, [r8 + {strobe}]
 
 4:  mov rax, [rsp + 16]
+    test rdi, rdi
+    jz 5f
     cmp rax, [r8 + {read}]
     je 5f // Only the first reader writes, so that the processors can share the cache line.
     mov [r8 + {read}], rax
-5:  cmp rax, [r8 + {version}]
+5:  add rdi, [r8 + {base}]
+    cmp rax, [r8 + {version}]
     jne 2b
 
-    test rdi, rdi
+    add rdi, rsi
     cmovs rdi, r9
     movabs rax, 1237940039285380275 // 2^90 / SECOND
     mul rdi

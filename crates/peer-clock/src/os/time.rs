@@ -56,3 +56,11 @@ pub(crate) fn set_timer(timer: &OwnedFd, flags: i32, setting: [Timespec; 2]) -> 
         _ => Err(io::Error::last_os_error()),
     }
 }
+
+/// Returns the time until a timerfd expires, or 0 if the file is no running timer.
+pub(crate) fn timer_left(timer: &OwnedFd) -> i64 {
+    let mut setting = [[0_i64; 2]; 2];
+    // SAFETY: the array has the layout of an `itimerspec`.
+    unsafe { libc::timerfd_gettime(timer.as_raw_fd(), setting.as_mut_ptr().cast()) };
+    of_timespec(setting[1]).unwrap_or_default()
+}

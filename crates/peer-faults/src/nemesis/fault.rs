@@ -79,7 +79,8 @@ impl Fault {
     /// above 0 and below 1.
     ///
     /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants for the rest of that
-    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded.
+    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded. With `clocks`, stopping
+    /// takes up to 30 ms if the main thread waits for a wall-clock deadline.
     pub fn slow(share: f64) -> Self {
         Self::new(Action::Slow(share))
     }

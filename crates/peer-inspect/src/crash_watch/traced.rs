@@ -51,7 +51,8 @@ impl CrashWatch {
 
     /// Whether the tracer knows that a signal has stopped the process.
     pub fn is_stopped(&self) -> bool {
-        self.tracer.as_ref().is_some_and(|tracer| tracer.facts().is_stopped)
+        // A shell with a clock has a tracer that is not that of this watch.
+        self.tracer.clone().or_else(|| Tracer::of(self.pid)).is_some_and(|tracer| tracer.facts().is_stopped)
     }
 
     /// Whether the tracer has seen that the process is ending abnormally.

@@ -31,6 +31,7 @@ mod session;
 mod shared;
 mod sleeps;
 
+use std::io;
 use std::sync::{Arc, Weak, mpsc};
 use std::time::Duration;
 
@@ -78,21 +79,31 @@ impl Tracer {
     }
 
     fn begin(pid: u32, only: Option<u32>, observe: Observer) -> Option<Arc<Self>> {
-        let ((attached, outcome), (requests, inbox)) = (mpsc::channel(), mpsc::channel());
+        let (attached, outcome) = mpsc::channel();
         let trace = move || {
-            let Ok(alarm) = Alarm::for_this_thread() else { return };
-            let shared = Arc::new(TracerState { alarm, facts: Mutex::default() });
-            if let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) {
-                let _ = attached.send(Arc::clone(&shared)); // The receiver waits for this.
+            if let Ok(Some((tracer, session, inbox))) = Self::on_this_thread(pid, only, observe) {
+                let shared = Arc::clone(&tracer.shared);
+                let _ = attached.send(tracer); // The receiver waits for this.
                 session.follow(&shared.alarm, &inbox);
             }
         };
         threads::spawn(NAME, trace).ok()?;
-        let tracer = Arc::new(Self { pid, shared: outcome.recv().ok()?, requests });
-        let mut all = ALL.lock();
+        outcome.recv().ok()
+    }
+
+    /// Makes the calling thread the tracer. Returns `None` if the kernel refuses.
+    fn on_this_thread(
+        pid: u32,
+        only: Option<u32>,
+        observe: Observer,
+    ) -> io::Result<Option<(Arc<Self>, Session, mpsc::Receiver<Request>)>> {
+        let shared = Arc::new(TracerState { alarm: Alarm::for_this_thread()?, facts: Mutex::default() });
+        let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) else { return Ok(None) };
+        let (requests, inbox) = mpsc::channel();
+        let (tracer, mut all) = (Arc::new(Self { pid, shared, requests }), ALL.lock());
         all.retain(|tracer| tracer.strong_count() > 0);
         all.push(Arc::downgrade(&tracer));
-        Some(tracer)
+        Ok(Some((tracer, session, inbox)))
     }
 
     pub(crate) fn facts(&self) -> Facts {
@@ -118,7 +129,7 @@ impl Tracer {
         }
     }
 
-    fn of(pid: u32) -> Option<Arc<Self>> {
+    pub(crate) fn of(pid: u32) -> Option<Arc<Self>> {
         // The pid of an exited process may have been reused, so use the newest tracer with this pid.
         ALL.lock().iter().rev().filter_map(Weak::upgrade).find(|tracer| tracer.pid == pid)
     }
@@ -151,18 +162,27 @@ pub(crate) fn halt(pid: u32, tids: &[u32], limit: Duration) -> Option<Halt> {
 pub fn follow_exec(
     tid: u32,
     execution: Arc<dyn Execution>,
-    refused: impl FnOnce(std::io::Error) + Send + 'static,
-) -> std::io::Result<()> {
+    refused: impl FnOnce(io::Error) + Send + 'static,
+) -> io::Result<()> {
     /// Each stack sample that is taken at the same moment can make one attempt fail.
     const ATTEMPTS: usize = 5;
     let follow = move || {
         let pid = Proc::Id(tid).status()?.number("Tgid").map_or(tid, |pid| pid as u32);
-        let (alarm, deadline) = (Alarm::for_this_thread()?, Deadline::after(LOOK_AT_CRASH));
+        let deadline = Deadline::after(LOOK_AT_CRASH);
         for _ in 0..ATTEMPTS {
             let (sender, answer) = mpsc::channel();
             let request = Request::Exec(tid, Arc::clone(&execution), sender);
             Tracer::of(pid).inspect(|tracer| tracer.send(request));
-            if answer.recv() == Ok(true) || Session::brief(pid).exec(tid, &*execution, &alarm) {
+            // The answer comes when `execve` or the process has ended.
+            if answer.recv() == Ok(true) {
+                return Ok(());
+            }
+            if let Some((tracer, mut session, inbox)) =
+                Tracer::on_this_thread(pid, Some(tid), Box::new(move |_| is_shell(pid)))?
+                && session.exec(tid, &*execution, &tracer.shared.alarm)
+            {
+                drop(execution);
+                session.follow(&tracer.shared.alarm, &inbox);
                 return Ok(());
             }
             wait_for_own_tracer(tid, deadline);
@@ -171,9 +191,17 @@ pub fn follow_exec(
             Some(tracer) => format!("`{tracer}` is tracing it already"),
             None => "the kernel refuses `ptrace`".to_owned(),
         };
-        Err(std::io::Error::new(std::io::ErrorKind::PermissionDenied, why))
+        Err(io::Error::new(io::ErrorKind::PermissionDenied, why))
     };
     threads::spawn(NAME, move || follow().unwrap_or_else(refused))
+}
+
+/// Whether the process is a shell that must stay traced. These shells handle SIGCHLD without `SA_RESTART`, so in
+/// `job & exec server`, the end of the job would make the suspended `execve` fail. Only a tracer can restart that call.
+#[cfg(exec)]
+fn is_shell(pid: u32) -> bool {
+    let path = Proc::Id(pid).executable_name().unwrap_or_default();
+    ["/dash", "/busybox", "/zsh"].iter().any(|name| path.ends_with(name))
 }
 
 /// Waits until no thread of this library traces `tid`. It polls, because the kernel does not report a detach.

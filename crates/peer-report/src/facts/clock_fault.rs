@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-/// The longest jump. A clock counts nanoseconds in 64 bits, which last until the year 2262.
+/// The limit of a jump. A clock counts nanoseconds in 64 bits, which last until the year 2262.
 const LONGEST: Duration = Duration::from_secs(200 * 365 * 24 * 60 * 60);
 
 /// Its `Display` is its form in a schedule file.
@@ -27,10 +27,10 @@ impl ClockFault {
             Self::Drift(rate) if !(0.001..=1000.0).contains(&rate) => {
                 "the rate must be between 0.001 and 1000; a clock that is 5 % fast has the rate 1.05"
             }
-            Self::Advance(by) | Self::SetBack(by) | Self::Strobe { by, .. } if by > LONGEST => {
+            Self::Advance(by) | Self::SetBack(by) | Self::Strobe { by, .. } if by >= LONGEST => {
                 "a clock cannot jump by 200 years or more"
             }
-            Self::Strobe { period, .. } if period.is_zero() || period > LONGEST => {
+            Self::Strobe { period, .. } if period.is_zero() || period >= LONGEST => {
                 "the period must be above zero and below 200 years"
             }
             _ => return Ok(()),

@@ -2,11 +2,9 @@
 
 use std::io;
 
+use super::repeat::RESTART_BY_ACTION;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::Call;
-
-/// `ERESTARTSYS` of the kernel: a signal has interrupted the system call before it had an effect.
-const RESTART: i64 = -512;
 
 /// A suspended `execve`, and what is to happen to its program.
 pub trait Execution: Send + Sync {
@@ -66,7 +64,7 @@ impl NewProgram {
             entry.redirected(instruction, number, arguments).write(self.pid);
             self.step()?;
             match self.step()?.result() {
-                RESTART => {}
+                RESTART_BY_ACTION => {}
                 errno @ ..0 => return Err(io::Error::from_raw_os_error(-errno as i32)),
                 result => return Ok(result.cast_unsigned()),
             }

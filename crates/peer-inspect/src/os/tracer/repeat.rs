@@ -17,7 +17,9 @@ use crate::os::registers::Call;
 /// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
 const RESTART: i64 = -514;
 /// `ERESTARTSYS` of the kernel: the result of a transfer that has no time-out and is interrupted by a signal.
-const RESTART_BY_ACTION: i64 = -512;
+pub(super) const RESTART_BY_ACTION: i64 = -512;
+/// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
+const RESTART_ALWAYS: i64 = -513;
 /// The kernel may end a timed wait late, by up to this duration plus one eighth of the time-out.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
@@ -145,6 +147,15 @@ impl Repeat {
     /// How many bytes the call has transferred.
     fn done(&self) -> i64 {
         self.call.result().max(0)
+    }
+}
+
+/// Restarts a call that a signal could interrupt only because the seccomp filter of a clock had suspended it.
+pub(super) fn restart_suspended(tid: u32, call: &Call) {
+    use libc::{SYS_clock_gettime, SYS_execve, SYS_execveat, SYS_gettimeofday, SYS_timer_settime, SYS_timerfd_settime};
+    let calls = [SYS_execve, SYS_execveat, SYS_clock_gettime, SYS_gettimeofday, SYS_timerfd_settime, SYS_timer_settime];
+    if call.result() == RESTART_BY_ACTION && calls.contains(&call.number()) {
+        call.with_result(RESTART_ALWAYS).write(tid);
     }
 }
 

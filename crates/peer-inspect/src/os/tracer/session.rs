@@ -12,7 +12,7 @@ use super::alarm::Alarm;
 use super::blocking;
 #[cfg(exec)]
 use super::program::{self, Execution, NewProgram};
-use super::repeat::{Repair, Repeat};
+use super::repeat::{self, Repair, Repeat};
 use super::rounds::{Rounds, THREADS_IN_TURN};
 use super::shared::{Difference, Facts, HaltRequest, Request, TracerState};
 use super::sleeps::Sleep;
@@ -86,7 +86,7 @@ impl Session {
         (!session.threads.is_empty()).then_some(session)
     }
 
-    /// A session for one [`halt`](Self::halt) or one `exec`.
+    /// A session for one [`halt`](Self::halt).
     pub(super) fn brief(pid: u32) -> Self {
         let (threads, repeats, started, lasting, rest_ends, is_refused) = Default::default();
         let (is_held, is_leaving, is_quiet) = (false, true, false);
@@ -380,7 +380,10 @@ impl Session {
             (StopCause::Call, Some(repeat)) => repeat.at_call(pid, tid),
             (_, Some(repeat)) if is_needless() => Some(repeat.at_needless_stop(tid)),
             (_, Some(repeat)) => return repeat.at_signal(tid),
-            (_, None) => match Call::read(tid).filter(|call| blocking::is_cut_short(tid, call)) {
+            (_, None) => match Call::read(tid)
+                .inspect(|call| repeat::restart_suspended(tid, call))
+                .filter(|call| blocking::is_cut_short(tid, call))
+            {
                 Some(call) if is_needless() => self.begin_repeat(stop, call),
                 // This interruption must be kept, so mark the system call as finished. Otherwise the stop for a later
                 // SIGCONT would restart the call.
