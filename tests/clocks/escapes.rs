@@ -60,6 +60,11 @@ async fn passes_with_doubts(nodes: Nodes) -> peer::Result {
     hours_ahead(&nodes[0]).await;
     clock.advance(3 * HOUR).await?;
 
+    let script = "trap 'date; exit 0' TERM; echo = 0; while :; do :; done";
+    let reads_at_its_stop = start(StartOptions::new().program("sh").args(["-c", script])).await;
+    answer(&reads_at_its_stop).await;
+    reads_at_its_stop.clock().advance(6 * HOUR).await?;
+
     let subject = in_c(&[]).await;
     ask(&subject, &format!("posix_timer {}", libc::CLOCK_REALTIME)).await;
     subject.clock().drift(2.0).await?;
@@ -71,7 +76,7 @@ async fn passes_with_doubts(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_passing_test_warns_of_each_doubt() {
     let ran = run(&mut driven!("passes_with_doubts")).passed();
-    assert_eq!(ran.text().matches("had no effect").count(), 3, "{}", ran.text());
+    assert_eq!(ran.text().matches("had no effect").count(), 4, "{}", ran.text());
     let warnings = [
         "advance_clock 1h` had no",
         "advance_clock 3h` had no",

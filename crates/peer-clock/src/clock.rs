@@ -56,6 +56,11 @@ impl Clock {
         self.0.change(|_| formula, |fault| faults.contains(fault));
     }
 
+    /// Makes the answers of the witnesses final.
+    pub fn ignore_later_reads(&self) {
+        self.0.readers.close();
+    }
+
     pub fn now(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
     }

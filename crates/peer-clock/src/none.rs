@@ -27,6 +27,8 @@ impl Clock {
 
     pub fn keep_only(&self, _: &[Injected]) {}
 
+    pub fn ignore_later_reads(&self) {}
+
     pub fn now(&self) -> SystemTime {
         match self.0 {}
     }

@@ -34,14 +34,16 @@ impl Readers {
         let (readers, is_read) = (Arc::downgrade(self), Arc::<AtomicBool>::default());
         self.unread.lock().push((fault, Arc::clone(&is_read)));
         Box::new(move || {
-            readers.upgrade().inspect(|readers| readers.update());
+            readers.upgrade().inspect(|readers| readers.collect(&mut readers.unread.lock()));
             is_read.load(Ordering::Acquire)
         })
     }
 
-    /// Passes the reads so far on to the witnesses.
-    pub(crate) fn update(&self) {
-        self.collect(&mut self.unread.lock());
+    /// Passes the reads so far on to the witnesses, and no later ones.
+    pub(crate) fn close(&self) {
+        let mut unread = self.unread.lock();
+        self.collect(&mut unread);
+        unread.clear();
     }
 
     fn collect(&self, unread: &mut Vec<(Injected, Arc<AtomicBool>)>) {

@@ -129,7 +129,10 @@ impl Server {
             match calls::request(caller) {
                 _ if processes::is_exiting(caller.pid()) => {}
                 Request::SetTimer => self.clock.unfollowed(caller.pid(), timers::INACCESSIBLE),
-                _ => self.clock.missed(caller.pid(), format!("`peer` cannot access its memory: {error}")),
+                _ => self.clock.missed(
+                    caller.pid(),
+                    format!("`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user: {error}"),
+                ),
             }
         }
         caller.answer(Answer::Continue);
@@ -180,8 +183,10 @@ impl Exec {
                     let _ = first_exec.send(Err(error));
                 }
                 None => {
-                    let why = format!("it executed {}, and cannot be traced: {error}", self.program());
-                    self.server.clock.missed(self.caller.pid(), why);
+                    let pid = self.caller.pid();
+                    let process = format!("{}, which `{}` (pid {pid}) executed,", self.program(), processes::name(pid));
+                    let why = format!("`peer` must trace it for a moment, but {error}");
+                    (self.server.clock.observer)(Event::Missed { process, why });
                 }
             }
         }

@@ -58,6 +58,6 @@ impl Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        self.readers.update();
+        self.readers.close();
     }
 }

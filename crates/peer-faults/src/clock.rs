@@ -94,10 +94,13 @@ impl NodeClock {
 
     /// Adds a line to the node's console, where the times in its own lines now jump.
     fn note(&self, change: &str) {
-        let error = self.clock.error().unwrap_or_default();
-        let state = match Duration::from_millis(error.unsigned_abs() / 1_000_000) {
-            Duration::ZERO => "now shows the true time".to_owned(),
-            by => format!("is now {} {}", in_one_unit(by), if error > 0 { "ahead" } else { "behind" }),
+        let rounded = |error: i64| Duration::from_millis((error.unsigned_abs() + 500_000) / 1_000_000);
+        let state = match self.clock.error() {
+            None => "now shows the true time".to_owned(),
+            Some(error) if rounded(error).is_zero() => "begins to leave the true time".to_owned(),
+            Some(error) => {
+                format!("is now {} {}", in_one_unit(rounded(error)), if error > 0 { "ahead" } else { "behind" })
+            }
         };
         self.owner.event(&self.id.name, PeerEvent::Note(&format!("{change}: the clock {state}")));
     }
@@ -116,6 +119,10 @@ impl WallClock for NodeClock {
 
     fn heal(&self) -> Result<(), Error> {
         self.end(None)
+    }
+
+    fn before_final_stop(&self) {
+        self.clock.ignore_later_reads();
     }
 
     fn now(&self) -> SystemTime {

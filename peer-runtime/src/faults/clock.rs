@@ -12,5 +12,8 @@ pub trait WallClock: Any + Send + Sync {
 
     fn heal(&self) -> Result<(), Error>;
 
+    /// The test is over, so what the peer reads from now on does not count as an effect of a fault.
+    fn before_final_stop(&self);
+
     fn now(&self) -> SystemTime;
 }

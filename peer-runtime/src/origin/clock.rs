@@ -12,7 +12,7 @@ use crate::faults::clock::WallClock;
 /// Needs the feature `faults`. OTP has no such type.
 ///
 /// Jumps add up, also with a drift and a strobe. Faults last until [`heal`](Self::heal), even across a restart. The peer may be paused or down meanwhile.
-/// **The monotonic clock stays real**, and with it `Instant`, sleeps and relative time-outs.
+/// **The monotonic clock stays real**, and with it `Instant` and sleeps.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -40,7 +40,8 @@ use crate::faults::clock::WallClock;
 /// | the times of files and packets | the true time, without a warning |
 ///
 /// These warnings appear only if the clock has had a fault. A test also warns of a fault during which no process read
-/// a wrong time or had a wall-clock deadline. All are of the kind [`Warning::Fault`](crate::Warning::Fault).
+/// a wrong time or had a wall-clock deadline before the end of the test.
+/// All are of the kind [`Warning::Fault`](crate::Warning::Fault).
 ///
 /// # Errors
 /// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the clock would leave the
@@ -97,7 +98,7 @@ impl Clock {
         self.0.handle.launch_spec().clock.as_deref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own")
                 .on(self.0.node())
-                .hint("add `clocks` to `#[peer_test]`, or `clock: true` to `ct_peer!`")
+                .hint("for the test's `nodes`, add `clocks` to `#[peer_test]`; for another peer, add `clock: true` to `ct_peer!`")
         })
     }
 }

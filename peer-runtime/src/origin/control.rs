@@ -301,6 +301,9 @@ impl Control {
                 if let Some(disk) = &self.launch_spec.disk {
                     disk.before_stop(why == Reason::ScopeEnded);
                 }
+                if let Some(clock) = self.launch_spec.clock.as_ref().filter(|_| why == Reason::ScopeEnded) {
+                    clock.before_final_stop();
+                }
                 waits.step = Some(Box::pin(async move { Event::Asked(stopping::ask(&peer, &why).await) }));
             }
             Action::Wait(time) => {

@@ -98,7 +98,8 @@ impl Fault {
     /// Makes the wall clock of the nodes jump forward, and back again when the fault ends. Needs `clocks`.
     ///
     /// Clock faults that overlap combine as the methods of [`Clock`](peer_runtime::Clock) do. The end of one leaves the
-    /// others in effect, including those that the test has injected itself.
+    /// others in effect, including those that the test has injected itself. The test warns if none of the target
+    /// nodes has read its clock during the fault.
     pub fn advance_clock(by: Duration) -> Self {
         Self::new(Action::Clock(ClockFault::Advance(by)))
     }
