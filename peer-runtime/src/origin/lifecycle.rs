@@ -295,6 +295,11 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
             // check undoes the pause itself.
             check_alive(&current, operation, false)?;
             address::check_here(&current, operation)?;
+            // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
+            let resumes = !pauses && current.pause.is_paused();
+            let has_run = |reason| {
+                matches!(reason, Reason::Exited(_) | Reason::Killed(_)) && reason != Reason::Killed(libc::SIGKILL)
+            };
             let signal = async {
                 if pauses {
                     current.pause.begin(&current.process).await
@@ -304,7 +309,7 @@ async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
             };
             tokio::select! {
                 biased;
-                _ = current.process.ended() => None,
+                reason = current.process.ended() => (resumes && has_run(reason)).then_some(Ok(())),
                 _ = current.life.wait_gone() => None,
                 changed = signal => Some(changed),
             }
