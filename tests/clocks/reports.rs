@@ -63,9 +63,9 @@ async fn skew(node: Peer, rank: usize) -> peer::Result {
 #[peer_test(nodes = 2, clocks, everywhere, each = skew)]
 #[ignore = "another test runs it"]
 async fn fails_twice(rank: Rank) -> peer::Result {
-    let first = (rank.rank() == 1).then(|| peer::Failure::from("the cause"));
+    let first = (rank.rank() == 1).then(|| peer::Failure::from("the earlier error"));
     rank.barrier("one has failed").await?;
-    let failure = first.unwrap_or_else(|| "the consequence".into());
+    let failure = first.unwrap_or_else(|| "the later error".into());
     rank.barrier("both have failed").await?;
     Err(failure)
 }
@@ -73,5 +73,5 @@ async fn fails_twice(rank: Rank) -> peer::Result {
 #[peer_test]
 async fn failures_are_ordered_by_the_true_time() {
     let report = run(&mut driven!("fails_twice")).failed().text();
-    assert!(report.find("the cause").unwrap() < report.find("the consequence").unwrap(), "{report}");
+    assert!(report.find("the earlier error").unwrap() < report.find("the later error").unwrap(), "{report}");
 }

@@ -4,8 +4,8 @@
 //! [`Caveat`] immediately, and withdraws it when the fault takes effect. Because the caveat is raised first, an early
 //! return or a dropped future cannot lose it.
 //!
-//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat when they begin. A caveat that is
-//! not withdrawn is an incident.
+//! A history, a fault of a disk or a clock, and each fault in the list of a nemesis raise a caveat when they begin.
+//! A caveat that is not withdrawn is an incident.
 
 use std::fmt;
 use std::panic::RefUnwindSafe;

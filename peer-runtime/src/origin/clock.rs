@@ -11,7 +11,9 @@ use crate::faults::clock::WallClock;
 /// The wall clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its descendants.
 /// Needs the feature `faults`. OTP has no such type.
 ///
-/// Jumps add up, also with a drift and a strobe. Faults last until [`heal`](Self::heal), even across a restart. The peer may be paused or down meanwhile.
+/// Jumps add up, also with a drift and a strobe. Faults last until [`heal`](Self::heal), even across a restart.
+/// The peer may be paused or down meanwhile.
+///
 /// **The monotonic clock stays real**, and with it `Instant` and sleeps.
 ///
 /// ```no_run
@@ -96,9 +98,10 @@ impl Clock {
     #[doc(hidden)]
     pub fn device(&self, operation: &str) -> Result<&dyn WallClock, Error> {
         self.0.handle.launch_spec().clock.as_deref().ok_or_else(|| {
-            Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own")
-                .on(self.0.node())
-                .hint("for the test's `nodes`, add `clocks` to `#[peer_test]`; for another peer, add `clock: true` to `ct_peer!`")
+            Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own").on(self.0.node()).hint(
+                "for the test's `nodes`, add `clocks` to `#[peer_test]`; for another peer, add \
+                     `clock: true` to `ct_peer!`",
+            )
         })
     }
 }

@@ -55,8 +55,9 @@ impl SpawnProblem {
             (_, io::ErrorKind::NotConnected | io::ErrorKind::BrokenPipe) => return no_keeper(),
             (Some(errno), _) => return shortage(errno),
             (None, io::ErrorKind::ResourceBusy) => {
-                "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a clock, the test must not run \
-                 under another seccomp listener; WSL2 installs such a listener with `networkingMode=mirrored`"
+                "simulated disks need Linux 5.14 or later on x86_64 or aarch64; with a disk or a clock, the test \
+                 must not run under another seccomp listener; WSL2 installs such a listener with \
+                 `networkingMode=mirrored`"
             }
             (None, io::ErrorKind::TimedOut) => {
                 "send SIGCONT to the keeper (peer's supervisor process), or kill it; a new keeper starts with \
