@@ -60,6 +60,9 @@ pub(crate) struct Tracer {
     requests: mpsc::Sender<Request>,
 }
 
+/// A new tracer, with the session and the requests that its thread must follow.
+type Attached = (Arc<Tracer>, Session, mpsc::Receiver<Request>);
+
 impl Tracer {
     /// Traces a process that is stopped by SIGSTOP, and calls `observe` whenever one of its threads stops. Tracing ends
     /// when `observe` returns false. Returns `None` if the kernel refuses to trace the process.
@@ -92,11 +95,7 @@ impl Tracer {
     }
 
     /// Makes the calling thread the tracer. Returns `None` if the kernel refuses.
-    fn on_this_thread(
-        pid: u32,
-        only: Option<u32>,
-        observe: Observer,
-    ) -> io::Result<Option<(Arc<Self>, Session, mpsc::Receiver<Request>)>> {
+    fn on_this_thread(pid: u32, only: Option<u32>, observe: Observer) -> io::Result<Option<Attached>> {
         let shared = Arc::new(TracerState { alarm: Alarm::for_this_thread()?, facts: Mutex::default() });
         let Some(session) = Session::lasting(pid, only, Arc::clone(&shared), observe) else { return Ok(None) };
         let (requests, inbox) = mpsc::channel();
