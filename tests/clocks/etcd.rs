@@ -1,7 +1,7 @@
 //! etcd 3.4 expires its leases by the wall clock: etcd-io/etcd#12291.
 
 use peer::prelude::*;
-use support::{DEADLINE, installed::installed};
+use support::{DEADLINE, command, installed::installed, run};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Returns whether the lease of four seconds exists, and how many it has left.
@@ -18,6 +18,9 @@ async fn lease(port: u16, method: &str) -> peer::Result<(bool, i64)> {
 #[peer_test(strict, timetrap = "2m")]
 async fn a_lease_outlives_its_time() -> peer::Result {
     let (etcd, port) = (installed("etcd", "etcd-server"), free_port()?);
+    if !run(command(&etcd).arg("--version")).stdout.contains("Version: 3.4.") {
+        skip("etcd 3.4 is not installed; on Debian 12, apt-get install etcd-server");
+    }
     let [client, raft] = [port, free_port()?].map(|port| format!("http://127.0.0.1:{port}"));
     let args = ["--listen-client-urls", &client, "--advertise-client-urls", &client, "--listen-peer-urls", &raft];
     let ready = Ready::Line("ready to serve client requests");

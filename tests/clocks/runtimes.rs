@@ -36,6 +36,9 @@ const IN_C: [&str; 5] = ["time", "fork", "exec", "exec_in_thread", "time"];
 
 #[peer_test(strict)]
 async fn static_c() -> peer::Result {
+    if !run(command("cc").arg("-print-file-name=libc.a")).stdout.starts_with('/') {
+        skip("the static C library is not installed; apt-get install libc6-dev");
+    }
     follows_jumps(in_c(&["-static"]).await, &IN_C).await
 }
 

@@ -98,8 +98,7 @@ impl Scope {
 
     /// Returns the newest band that affects only this peer, which may belong to an enclosing group.
     pub fn last_band_of(&self, node: &str) -> Option<FaultBand> {
-        let of_scope =
-            |scope: &Self| scope.0.records.bands.lock().iter().filter(|band| band.is_only_of(node)).last().cloned();
+        let of_scope = |scope: &Self| scope.0.records.bands.lock().iter().rfind(|band| band.is_only_of(node)).cloned();
         self.and_outer().filter_map(of_scope).max_by_key(FaultBand::begun)
     }
 
