@@ -8,7 +8,7 @@ const SERVER: &str = env!("CARGO_BIN_EXE_shipped");
 /// The functions of the C library that the feature `faults` replaces.
 const WRAPPERS: [&str; 5] = ["connect", "bind", "sendto", "sendmsg", "sendmmsg"];
 /// The origin, the harness, the keeper and the faults, and the libraries of process inspection.
-const TEST_CRATES: [&str; 9] = [
+const TEST_CRATES: [&str; 10] = [
     "peer_runtime",
     "peer_harness",
     "peer_faults",
