@@ -78,12 +78,11 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
     let (mut pace, began) = (Pace::new(tids, has_runnable_task), Instant::now());
     let spinning = loop {
         read_again(process.tasks, &mut watched, &mut pace);
-        let polled: Vec<u64> =
-            watched.iter().filter(|it| it.running == pace.taken()).map(|it| it.task.address).collect();
+        let polled: Vec<&Watched> = watched.iter().filter(|it| it.running > 0).collect();
         let mut has_lasted = true;
         for (thread, actor) in process.users.iter().zip(actors.iter_mut()) {
             let is_lasting;
-            (actor.progress, is_lasting) = of_thread(process, thread, actor, (&polled, began));
+            (actor.progress, is_lasting) = of_thread(process, thread, actor, (&polled, &pace, began));
             has_lasted &= is_lasting;
         }
         let spinning = spinning_tasks(process, actors, &watched, &pace);
@@ -106,12 +105,12 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
 }
 
 /// Returns a thread's progress since it was sampled, and whether that result is final. `began` is when watching
-/// started. `polled` lists the tasks that were running in every sampling round since then.
+/// started. `polled` lists the tasks that were running in any sampling round since then.
 fn of_thread(
     process: &Process<'_>,
     thread: &Thread,
     actor: &Actor,
-    (polled, began): (&[u64], Instant),
+    (polled, pace, began): (&[&Watched], &Pace, Instant),
 ) -> (Progress, bool) {
     let Some(tid) = thread.tid else { return (Progress::None, true) };
     let history = process.baseline.of(tid);
@@ -122,7 +121,9 @@ fn of_thread(
     }
     let Some((history, now)) = history.zip(Counters::of(tid)) else { return (Progress::Moves, true) };
     let is_there = os::blocked_call(process.pid, tid).map(|call| call.stack_pointer == thread.stack_pointer);
-    let keeps_task = actor.is_in_runtime && polled.iter().any(|task| thread.words.contains(task));
+    let own_tasks = || polled.iter().filter(|it| actor.is_in_runtime && thread.words.contains(&it.task.address));
+    let keeps_task = own_tasks().any(|it| it.running == pace.taken());
+    let has_yielding_spin = !keeps_task && own_tasks().any(|it| pace.shows_spin(it.running, it.runnable, false));
     let motion = history.counters.until(now);
     let progress = match motion {
         Motion::Undecided => return (Progress::Moves, false),
@@ -130,8 +131,9 @@ fn of_thread(
         Motion::Sleeps if is_there != Some(false) => Progress::None,
         // A loop that sleeps or prints looks like progress, but it blocks the runtime because its task never yields.
         Motion::Moves if keeps_task => Progress::BlocksRuntime,
-        // If a thread spins in `block_on`, report its tasks as spinning, not the thread.
-        Motion::Spins if !actor.is_in_block_on() => Progress::Spins,
+        // If a thread spins in `block_on`, or was sampled in a task that keeps yielding, report its tasks as spinning,
+        // not the thread.
+        Motion::Spins if !actor.is_in_block_on() && !has_yielding_spin => Progress::Spins,
         Motion::Sleeps | Motion::Moves | Motion::Spins => Progress::Moves,
     };
     let earlier = if history.asleep_at.is_none() { history.unchanged_for } else { Duration::ZERO };
