@@ -93,7 +93,12 @@ planted!(stale_read, "isolate leader for 4s", "is not linearizable");
 planted!(early_reply, "isolate leader for 3s", "is not linearizable");
 planted!(no_fsync, "power_off all for 100ms", "is not linearizable");
 planted!(applied_twice, "pause leader for 600ms", " times");
-planted!(endless_lease, "isolate it for 4s when \"leading in term\"\nisolate leader for 2s", "is not linearizable");
+// The wait arms the trigger again only after its fault. Otherwise it would cut off the successor, whose write shows the bug.
+planted!(
+    endless_lease,
+    "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms",
+    "is not linearizable"
+);
 
 #[init_per_suite]
 async fn needs_networks() -> peer::Result {
