@@ -125,18 +125,17 @@ impl Proc {
         table.unwrap_or_default().lines().filter_map(tcp::row).collect()
     }
 
-    /// Lists the TCP connections of the network namespace that were closed in the last minute, each with its age.
-    pub fn closed_connections(self) -> Vec<([std::net::SocketAddr; 2], std::time::Duration)> {
-        self.rows(["net/tcp", "net/tcp6"], tcp::closed_row)
+    /// Lists the TCP connections of the network namespace that were closed in the last minute, each with a time after
+    /// which it was closed.
+    pub fn closed_connections(self) -> Vec<tcp::Closed> {
+        let closed = |name| tcp::closed(|| File::open(self.path(name)), std::time::Instant::now);
+        ["net/tcp", "net/tcp6"].map(closed).concat()
     }
 
     /// Lists the UDP sockets of the network namespace.
     pub fn udp_table(self) -> Vec<TcpRow> {
-        self.rows(["net/udp", "net/udp6"], tcp::row)
-    }
-
-    fn rows<T>(self, tables: [&str; 2], parse: fn(&str) -> Option<T>) -> Vec<T> {
-        tables.map(|name| self.text(name).unwrap_or_default()).concat().lines().filter_map(parse).collect()
+        let tables = ["net/udp", "net/udp6"].map(|name| self.text(name).unwrap_or_default());
+        tables.concat().lines().filter_map(tcp::row).collect()
     }
 
     /// Lists the thread ids. A process that is gone has none.

@@ -1,12 +1,19 @@
 //! The sockets of a network namespace, from `net/tcp` and `net/tcp6`. The tables of UDP have the same columns.
 
+use std::collections::HashMap;
+use std::io::{self, BufRead, BufReader, Read};
 use std::net::{IpAddr, SocketAddr};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long Linux remembers a closed connection.
 const TIME_WAIT: Duration = Duration::from_secs(60);
 /// The unit of the timers in the table.
 const TICK: Duration = Duration::from_millis(10);
+/// How often a table is read to date its closed connections.
+const READINGS: usize = 3;
+
+/// Both addresses of a connection, and a time after which it was closed.
+pub(super) type Closed = ([SocketAddr; 2], Instant);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TcpState {
@@ -50,8 +57,37 @@ pub(super) fn row(line: &str) -> Option<TcpRow> {
     Some(TcpRow { local: address(local)?, remote: address(remote)?, state, queued, inode })
 }
 
+/// Lists the closed connections in the table that `open` returns. `now` reads the clock.
+///
+/// A row has only an age, which the kernel computes during the `read` that returns the row. If this thread is delayed
+/// between its look at the clock and that moment, the connection seems to have closed earlier, but never later. So the
+/// latest time of several readings is the best one.
+pub(super) fn closed<R: Read>(open: impl Fn() -> io::Result<R>, now: impl Fn() -> Instant) -> Vec<Closed> {
+    let read = || open().map(|table| read_closed(table, &now)).unwrap_or_default();
+    let mut all: HashMap<_, _> = read().into_iter().collect();
+    let readings = if all.is_empty() { 1 } else { READINGS };
+    for (addresses, at) in (1..readings).flat_map(|_| read()) {
+        all.entry(addresses).and_modify(|best| *best = at.max(*best));
+    }
+    all.into_iter().collect()
+}
+
+/// Looks at the clock before each `read`, because a long table takes many.
+fn read_closed(table: impl Read, now: impl Fn() -> Instant) -> Vec<Closed> {
+    let (mut table, mut line, mut all) = (BufReader::new(table), String::new(), Vec::new());
+    let mut read_at = now();
+    while table.read_line(&mut line).is_ok_and(|bytes| bytes > 0) {
+        all.extend(closed_row(&line).and_then(|(addresses, age)| Some((addresses, read_at.checked_sub(age)?))));
+        line.clear();
+        if table.buffer().is_empty() {
+            read_at = now();
+        }
+    }
+    all
+}
+
 /// Parses the row of a closed connection. Returns both addresses, and at most how long ago it was closed.
-pub(super) fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
+fn closed_row(line: &str) -> Option<([SocketAddr; 2], Duration)> {
     let mut fields = line.split_ascii_whitespace().skip(1);
     let (local, remote) = (fields.next()?, fields.next()?);
     fields.next().filter(|state| *state == "06")?;
@@ -72,7 +108,36 @@ fn address(text: &str) -> Option<SocketAddr> {
 
 #[cfg(all(test, target_endian = "little"))]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    /// A table whose connections were closed at tick 0. Each `read` takes some ticks, and then returns one row.
+    struct SlowTable<'a> {
+        clock: &'a Cell<u32>,
+        delays: &'a [u32],
+    }
+
+    impl Read for SlowTable<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            let Some(delay) = self.delays.split_off_first() else { return Ok(0) };
+            self.clock.set(self.clock.get() + delay);
+            let (port, left) = (self.delays.len(), 6001 - self.clock.get());
+            format!("1: 0100007F:1B58 0200007F:{port:04X} 06 0:0 03:{left:08X} 0 0 0 0\n").as_bytes().read(buffer)
+        }
+    }
+
+    #[test]
+    fn a_delayed_reader_does_not_backdate_closed_connections() {
+        let (closed_at, clock, readings) = (Instant::now(), Cell::new(1), Cell::new(0));
+        let delays = [[50, 0, 50], [0, 50, 50], [50, 50, 0]];
+        let open = || {
+            clock.set(clock.get() + 100);
+            Ok(SlowTable { clock: &clock, delays: &delays[readings.replace(readings.get() + 1)] })
+        };
+        let all = closed(open, || closed_at + TICK * clock.get());
+        assert_eq!(all.iter().map(|(_, at)| *at).collect::<Vec<_>>(), [closed_at; 3]);
+    }
 
     #[test]
     fn a_row_has_both_addresses_and_its_queue() {
