@@ -8,3 +8,5 @@ pub mod evidence;
 pub mod first_cause;
 pub mod node_facts;
 pub mod ranking;
+#[cfg(test)]
+pub(crate) mod samples;

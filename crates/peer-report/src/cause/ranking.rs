@@ -46,6 +46,8 @@ use super::first_cause::{Counted, Finding, FirstCause};
 use super::node_facts::NodeFacts;
 
 #[cfg(test)]
+mod scenarios;
+#[cfg(test)]
 mod tests;
 
 /// If a process exits within this time of a panic, the panic is taken to be the cause of the exit.

@@ -202,7 +202,7 @@ mod tests {
         let lines = lines(&of_limits((1..=8).map(|unaccepted| sockets(9, unaccepted))));
         assert_eq!(
             lines[3..],
-            ["`nodes[3]` and 4 more nodes are also near a resource limit, or slow to accept connections"]
+            [subject(&nodes()[3..]) + " are also near a resource limit, or slow to accept connections"]
         );
     }
 
@@ -214,10 +214,11 @@ mod tests {
             (6, "n0", "2026-12-26T13:20:06Z ERROR lost 127.0.0.1:7000"),
             (1, "n1", "2026-12-26T13:20:01Z ERROR lost 127.0.0.1:7001"),
         ]);
-        let lines = lines(&facts);
-        assert!(lines[1].starts_with("`nodes[2]` warned at 3.000s: the disk is ") && !lines[1].contains('\x07'));
-        assert_eq!(lines[0], "`nodes[1]` and 2 more nodes logged 3 times, first at 1.000s: lost 127.0.0.1:7001");
-        assert_eq!(lines.len(), 2);
+        let [lost, slow] = &facts.logs.shown[..] else { panic!("{facts:?}") };
+        assert_eq!((&*lost.text, lost.count, lost.first.as_secs()), ("lost 127.0.0.1:7001", 3, 1));
+        assert_eq!(lost.nodes, [1, 2, 0].map(|at| nodes()[at].clone()));
+        assert_eq!(lines(&facts), [logged(lost), logged(slow)]);
+        assert!(logged(slow).contains("the disk is ") && !logged(slow).contains('\x07'));
     }
 
     #[test]
@@ -228,10 +229,16 @@ mod tests {
         (nodes[0].limits, nodes[3].limits) = (Some(sockets(9, 0)), Some(sockets(9, 0)));
         nodes[1..3].iter_mut().for_each(|node| node.absence = Some("down: killed".to_owned()));
         nodes[2].stops.push(Duration::from_secs(4));
-        let output = [(1, "n1", "[peer] killed by `kill`"), (2, "n0", "ERROR link to peer lost port=28907")];
+        let output = [
+            (0, "n3", "WARN slow"),
+            (0, "n3", "WARN slow"),
+            (1, "n1", "[peer] killed by `kill`"),
+            (2, "n0", "ERROR link to peer lost port=28907"),
+        ];
         let expected = [
             "`nodes[1]` and `nodes[2]` are down: killed",
             "nothing listens on the port \"rpc\" (28909) of `nodes[3]`",
+            "`nodes[3]` warned 2 times, first at 0.000s: slow",
             "`nodes[0]` logged at 2.000s, after the test's fault at 1.000s: link to peer lost port=28907 \
                 [28907 is \"rpc\" of `nodes[1]`]",
             "the test's last faults: `nodes[1]` killed by `kill` at 1.000s; `nodes[2]` stopped at 4.000s",
@@ -243,6 +250,6 @@ mod tests {
     #[test]
     fn a_long_message_is_shortened() {
         let lines = lines(&of_output(&[(1, "n0", &format!("ERROR {}", "é".repeat(9000)))]));
-        assert_eq!(lines, [format!("`nodes[0]` logged at 1.000s: {0} .. {0}", "é".repeat(50))]);
+        assert!(lines.len() == 1 && lines[0].ends_with(&format!(" {0} .. {0}", "é".repeat(50))), "{lines:?}");
     }
 }

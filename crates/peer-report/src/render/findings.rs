@@ -10,6 +10,9 @@ use super::waits;
 use crate::cause::evidence::{Call, Panic};
 use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
 
+#[cfg(test)]
+mod tests;
+
 const UNKNOWN: &str = "the cause is unknown";
 
 /// Renders the first cause as the block of text that opens a report.

@@ -1,77 +1,10 @@
-use peer_base::diag::hang::{Hang, Request, WaitKind};
-use peer_base::diag::location::Location;
-use peer_base::diag::trace::{Trace, UserFrame};
+use peer_base::diag::hang::{Hang, WaitKind};
 
 use super::super::evidence::{Call, Symptom};
 use super::super::first_cause::Class;
+use super::super::samples::{chain, crash, cycle, long_poll, panic, party, request, time_out};
 use super::*;
 use crate::facts::place::Place;
-
-fn line(line: u32) -> Location {
-    Location { file: "kv.rs".into(), line, column: None }
-}
-
-fn party(node: &str, at: u32, state: Activity) -> Party {
-    let trace = Trace { callee: None, frames: vec![UserFrame { function: String::new(), location: Some(line(at)) }] };
-    Party { node: NodeId::named(node), is_thread: false, trace, state, link: None }
-}
-
-fn chain(node: &str, at: u32, state: Activity) -> Chain {
-    Chain { parties: vec![party(node, at, state)], end: End::Unknown }
-}
-
-fn request(node: &str, chain: Chain) -> Request {
-    Request {
-        node: NodeId::named(node),
-        port: 80,
-        port_name: None,
-        ended: None,
-        waited: Some(Duration::from_secs(3)),
-        chain,
-        age: None,
-    }
-}
-
-fn cycle(node: &str, at: u32, way_out: Option<WayOut>) -> Cycle {
-    let members = vec![party(node, at, Activity::Waits(Some(WaitKind::Lock)))];
-    Cycle { members, waiters: Vec::new(), way_out, holds_up_request: false, age: None }
-}
-
-fn panic(node: &str, at: u32, seconds: u64, role: Role) -> Panic {
-    let (node, before, message) = (NodeId::named(node), Duration::from_secs(seconds), String::new());
-    Panic {
-        node,
-        location: line(at),
-        raised_at: None,
-        lacks_backtrace: false,
-        message,
-        before,
-        status: None,
-        role,
-        replies: 0,
-    }
-}
-
-fn crash(node: &str, at: u32) -> Exit {
-    Exit {
-        node: NodeId::named(node),
-        what: format!("went down at {at}"),
-        status: "SIGABRT".into(),
-        location: Some(line(at)),
-        before: Duration::ZERO,
-        is_crash: true,
-        may_follow_panic: true,
-        relation: Relation::Linked,
-    }
-}
-
-fn time_out(hang: Hang) -> Evidence {
-    Evidence { symptom: Symptom { has_waited: true, ..Symptom::default() }, hang, ..Evidence::default() }
-}
-
-fn long_poll() -> Hang {
-    Hang { requests: vec![request("a", chain("a", 70, Activity::Waits(Some(WaitKind::Message))))], ..Hang::default() }
-}
 
 /// Returns the class of the cause, and the source line of its leading finding.
 fn head(evidence: &Evidence) -> Option<(Class, u32)> {

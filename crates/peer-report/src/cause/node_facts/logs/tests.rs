@@ -117,3 +117,30 @@ fn after_a_fault_a_lost_connection_is_the_least_notable() {
     let lines = [vec![(1001, "a", "ERROR connection refused")], everywhere([1500], "WARN torn record")].concat();
     assert_eq!(texts(&ranked(&lines, Some(1000))), ["torn record", "connection refused"]);
 }
+
+#[test]
+fn a_single_warning_comes_first_whenever_the_warnings_of_the_start_are_read() {
+    for read_at in [50, 150] {
+        let mut lines = everywhere([read_at], "WARN TLS is off");
+        lines.extend(everywhere((110..10_000).step_by(20), "WARN the heartbeat is slow"));
+        lines.push((9990, "b", "WARN failed to persist blob"));
+        let facts = ranked(&lines, None);
+        let [first, .., last] = &facts.shown[..] else { panic!("{facts:?}") };
+        assert_eq!((&*first.text, &first.nodes[..]), ("failed to persist blob", &[NodeId::named("b")][..]));
+        assert_eq!((&*last.text, last.nodes.len()), ("the heartbeat is slow", 3));
+    }
+}
+
+#[test]
+fn equal_errors_of_redis_replicas_are_one_fact_whenever_the_warnings_of_the_start_are_read() {
+    const REFUSED: &str = "Error condition on socket for SYNC: Connection refused";
+    let [first, second] = [32606, 32611].map(|pid| format!("{pid}:S 26 Dec 2026 13:31:49.572 # {REFUSED}"));
+    for read_at in [50, 150] {
+        let warning = "32606:S 26 Dec 2026 13:31:49.570 # WARNING Memory overcommit must be enabled!";
+        let mut lines = everywhere([read_at], warning);
+        lines.extend([(read_at, "b", &*first), (read_at, "c", &*second)]);
+        let facts = ranked(&lines, None);
+        let errors = facts.shown.iter().filter(|it| it.level == Level::Error).map(|it| (&*it.text, &it.nodes[..]));
+        assert_eq!(errors.collect::<Vec<_>>(), [(REFUSED, &["b", "c"].map(NodeId::named)[..])]);
+    }
+}

@@ -1,0 +1,191 @@
+//! The whole diagnosis for failures with competing evidence. `tests/catalogue` and `tests/consumers/servers` check that
+//! each piece of this evidence is collected from real processes.
+
+use std::time::Duration;
+
+use peer_base::diag::hang::{Activity, Chain, Cycle, Hang, Missing, Request, WaitKind, WayOut};
+use peer_base::diag::node_id::NodeId;
+
+use super::{Diagnosis, rank};
+use crate::cause::evidence::{Call, Evidence, Exit, Panic, Role, Symptom};
+use crate::cause::first_cause::{Counted, Finding};
+use crate::cause::samples::{call, chain, crash, cycle, long_poll, panic, party, request, time_out};
+
+use self::Listed::{Aside, Bystander, Candidate, Path, Proof};
+
+/// Where a diagnosis lists the finding at a line.
+#[derive(Debug, PartialEq)]
+enum Listed {
+    Proof(u32),
+    Path(u32),
+    Candidate(u32),
+    Bystander(u32),
+    Aside(u32),
+}
+
+fn listed(evidence: &Evidence) -> Vec<Listed> {
+    let Diagnosis { cause, bystanders, asides } = rank(evidence);
+    let cause = cause.unwrap_or_default();
+    let lines = |all: Vec<Counted>| all.into_iter().map(|it| it.finding.sites()[0].1.line);
+    (lines(cause.proofs).map(Proof))
+        .chain(lines(cause.paths).map(Path))
+        .chain(lines(cause.candidates).map(Candidate))
+        .chain(lines(bystanders).map(Bystander))
+        .chain(lines(asides).map(Aside))
+        .collect()
+}
+
+/// A failure that says nothing about a time-out or a node.
+fn wrong_value(hang: Hang) -> Evidence {
+    Evidence { hang, ..Evidence::default() }
+}
+
+/// Three healthy nodes, each with a producer that waits for its slow consumer.
+fn slow_work() -> Hang {
+    let producers = ["a", "b", "c"].map(|node| chain(node, 43, Activity::Waits(Some(WaitKind::FullChannel))));
+    Hang { suspects: producers.into(), ..Hang::default() }
+}
+
+fn spinning_thread(node: &str, at: u32) -> Chain {
+    let mut chain = chain(node, at, Activity::Spins);
+    chain.parties[0].is_thread = true;
+    chain
+}
+
+#[test]
+fn an_old_panic_heads_any_failure() {
+    let evidence = Evidence { panics: vec![panic("b", 1, 2, Role::Original)], ..wrong_value(slow_work()) };
+    assert_eq!(listed(&evidence), [Proof(1)]);
+    assert_eq!(rank(&evidence).cause.unwrap().before(), Some(Duration::from_secs(2)));
+}
+
+#[test]
+fn a_panic_is_a_bystander_from_ten_replies_on() {
+    let after = |replies| {
+        let panics = vec![Panic { replies, ..panic("a", 1, 0, Role::Original) }];
+        listed(&Evidence { panics, ..Evidence::default() })
+    };
+    assert_eq!([2, 9, 10, 24].map(after), [[Proof(1)], [Proof(1)], [Bystander(1)], [Bystander(1)]]);
+}
+
+#[test]
+fn a_request_is_followed_behind_an_old_panic() {
+    let evidence = Evidence { panics: vec![panic("a", 1, 6, Role::Original)], ..time_out(long_poll()) };
+    assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
+}
+
+#[test]
+fn a_panic_outranks_a_long_poll_and_is_counted() {
+    let panics = vec![panic("b", 1, 3, Role::Original), panic("a", 1, 3, Role::Original)];
+    let evidence = Evidence { panics, ..time_out(Hang { requests: long_poll().requests, ..slow_work() }) };
+    assert_eq!(listed(&evidence), [Proof(1), Path(70)]);
+    let cause = rank(&evidence).cause.unwrap();
+    assert_eq!((cause.node(), &cause.proofs[0].others[..]), (Some(&NodeId::named("b")), &[NodeId::named("a")][..]));
+}
+
+#[test]
+fn a_long_poll_is_no_cause() {
+    let evidence = time_out(Hang { requests: long_poll().requests, ..slow_work() });
+    assert_eq!(listed(&evidence), [Path(70), Candidate(43)]);
+    assert_eq!(rank(&evidence).cause.unwrap().node(), None);
+}
+
+#[test]
+fn slow_work_is_one_candidate_for_all_nodes() {
+    let evidence = time_out(slow_work());
+    assert_eq!(listed(&evidence), [Candidate(43)]);
+    assert_eq!(rank(&evidence).cause.unwrap().candidates[0].others, ["b", "c"].map(NodeId::named));
+}
+
+#[test]
+fn a_deadlock_heads_any_failure() {
+    let cycles = vec![Cycle { holds_up_request: true, age: Some(Duration::from_secs(1)), ..cycle("b", 1, None) }];
+    let requests = vec![request("b", chain("b", 1, Activity::Waits(Some(WaitKind::Lock))))];
+    assert_eq!(listed(&wrong_value(Hang { cycles, requests, ..Hang::default() })), [Proof(1)]);
+}
+
+#[test]
+fn a_spinning_task_heads_any_failure() {
+    assert_eq!(listed(&wrong_value(Hang { stalls: vec![chain("b", 1, Activity::Spins)], ..slow_work() })), [Proof(1)]);
+}
+
+#[test]
+fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
+    let mut evidence = wrong_value(Hang { stalls: vec![spinning_thread("b", 1)], ..Hang::default() });
+    assert_eq!(listed(&evidence), [Bystander(1)]);
+    evidence.hang.requests.push(request("b", spinning_thread("b", 1)));
+    assert_eq!(listed(&evidence), [Proof(1)]);
+}
+
+/// A slow request that was answered would look the same.
+#[test]
+fn an_ended_request_is_an_aside() {
+    let handler = chain("b", 1, Activity::Waits(Some(WaitKind::Event)));
+    let requests = vec![Request { age: Some(Duration::from_secs(1)), ..request("b", handler) }];
+    assert_eq!(listed(&wrong_value(Hang { requests, ..Hang::default() })), [Aside(1)]);
+}
+
+#[test]
+fn a_finished_tool_is_no_cause_of_a_stuck_request() {
+    let exits = vec![Exit { is_crash: false, ..crash("true", 1) }];
+    assert_eq!(listed(&Evidence { exits, ..time_out(long_poll()) }), [Path(70)]);
+}
+
+#[test]
+fn a_missing_task_is_a_fact() {
+    let missing = Missing { node: NodeId::named("b"), counts: [0, 1], example: party("a", 1, Activity::Moves) };
+    let evidence = wrong_value(Hang { missing: vec![missing.clone()], ..slow_work() });
+    assert_eq!((listed(&evidence), rank(&evidence).cause.unwrap().missing), (vec![Aside(43)], Some(missing)));
+}
+
+#[test]
+fn a_deadlock_outranks_the_call_that_waits_on_another_node() {
+    let mut evidence = time_out(Hang { cycles: vec![cycle("b", 1, None)], ..Hang::default() });
+    (evidence.calls, evidence.symptom.nodes) = (vec![call("a", 2)], vec![NodeId::named("a")]);
+    assert_eq!(listed(&evidence), [Proof(1), Path(2)]);
+}
+
+#[test]
+fn a_call_outranks_a_cast_of_the_same_function() {
+    let calls = vec![Call { is_awaited: false, ..call("a", 1) }, call("b", 2)];
+    assert_eq!(listed(&Evidence { calls, ..time_out(Hang::default()) }), [Path(2)]);
+}
+
+#[test]
+fn a_followers_crash_outranks_the_error_of_its_leader() {
+    let symptom = Symptom { is_explained: true, nodes: vec![NodeId::named("a")], ..Symptom::default() };
+    let failed = Evidence { symptom, ..Evidence::default() };
+    assert_eq!(listed(&Evidence { exits: vec![crash("b", 1)], ..failed.clone() }), [Proof(1)]);
+    assert_eq!(listed(&Evidence { panics: vec![panic("b", 1, 0, Role::Original)], ..failed }), [Proof(1)]);
+}
+
+#[test]
+fn a_crash_heads_the_failure_of_a_test_that_polls() {
+    let mut evidence = Evidence { exits: vec![crash("b", 1)], ..time_out(slow_work()) };
+    evidence.symptom.is_polling = true;
+    assert_eq!(rank(&evidence).cause.unwrap().head(), Some(&Finding::Exit(crash("b", 1))));
+}
+
+/// So a live test of healthy nodes needs to fail only with a time-out.
+#[test]
+fn a_time_out_accuses_whatever_an_assertion_accuses() {
+    let hangs = [
+        Hang::default(),
+        slow_work(),
+        long_poll(),
+        Hang { stalls: vec![chain("a", 1, Activity::Spins)], ..Hang::default() },
+        Hang { stalls: vec![spinning_thread("a", 1)], ..Hang::default() },
+        Hang { cycles: vec![cycle("a", 1, None)], ..Hang::default() },
+        Hang { cycles: vec![cycle("a", 1, Some(WayOut::Timer))], ..Hang::default() },
+    ];
+    let events = [
+        Evidence { panics: vec![panic("a", 1, 0, Role::Original)], ..Evidence::default() },
+        Evidence { exits: vec![crash("a", 1)], ..Evidence::default() },
+        Evidence { exits: vec![Exit { is_crash: false, ..crash("a", 1) }], ..Evidence::default() },
+    ];
+    for mut evidence in hangs.map(wrong_value).into_iter().chain(events) {
+        let is_listed = !listed(&evidence).is_empty();
+        evidence.symptom.has_waited = true;
+        assert_eq!(rank(&evidence).cause.is_some(), is_listed, "{evidence:?}");
+    }
+}
