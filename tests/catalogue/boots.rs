@@ -54,7 +54,7 @@ async fn boot_missing_executable() -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn boot_never_enters() -> peer::Result {
-    ct_peer!({ exec: ("sh", ["-c", "exec sleep 100"]), wait_boot: WaitBoot::For(Duration::from_millis(500)) }).await?;
+    ct_peer!({ exec: ("sh", ["-c", "exec sleep 100"]), wait_boot: WaitBoot::For(Duration::from_millis(100)) }).await?;
     Ok(())
 }
 
@@ -62,7 +62,8 @@ async fn boot_never_enters() -> peer::Result {
 #[ignore = "run by score.rs"]
 async fn boot_wrong_protocol() -> peer::Result {
     let exec = ("sh", ["-c", "echo welcome to mydb; exec sleep 100"]);
-    ct_peer!({ exec: exec, wait_boot: WaitBoot::For(Duration::from_millis(500)) }).await?;
+    // The shell must print within this time, also on a busy machine.
+    ct_peer!({ exec: exec, wait_boot: WaitBoot::For(Duration::from_secs(3)) }).await?;
     Ok(())
 }
 

@@ -4,20 +4,15 @@ use std::alloc::{Layout, handle_alloc_error};
 use std::fs::File;
 use std::hint::black_box;
 use std::os::unix::fs::FileExt;
-use std::time::Duration;
 
 use peer::prelude::*;
+
+use crate::waits::time_out_after_end;
 
 /// `mov byte ptr [8], 1`, an address that no process has.
 const WRITE: &[u8] = &[0xc6, 0x04, 0x25, 8, 0, 0, 0, 1];
 /// `ud2`
 const UNDEFINED: &[u8] = &[0x0f, 0x0b];
-
-/// Waits for something that the lost node should do.
-async fn wait_for_leader() -> peer::Result {
-    peer::eventually(Duration::from_millis(500), async || Err::<(), _>("no leader")).await?;
-    Ok(())
-}
 
 #[remote]
 fn give_up() {
@@ -65,8 +60,9 @@ fn index_in_a_thread() {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn sigsegv_in_thread(nodes: Nodes) -> peer::Result {
+    let pid = nodes[1].os_pid().unwrap();
     nodes[1].cast(index_in_a_thread, ());
-    wait_for_leader().await
+    time_out_after_end(pid).await
 }
 
 #[remote]
@@ -110,8 +106,9 @@ fn traverse_in_a_thread() {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn stack_overflow_in_thread(nodes: Nodes) -> peer::Result {
+    let pid = nodes[1].os_pid().unwrap();
     nodes[1].cast(traverse_in_a_thread, ());
-    wait_for_leader().await
+    time_out_after_end(pid).await
 }
 
 #[remote]
@@ -141,14 +138,23 @@ async fn exit_3(nodes: Nodes) -> peer::Result {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn exit_unseen(nodes: Nodes) -> peer::Result {
+    let pid = nodes[1].os_pid().unwrap();
     nodes[1].cast(check_license, ());
-    wait_for_leader().await
+    time_out_after_end(pid).await
 }
 
 /// The server ends without an error, although the test still needs it.
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn main_returns() -> peer::Result {
-    ct_peer!({ program: ("sh", ["-c", "echo up; sleep 0.1"]), ready: Ready::Line("up") }).await?;
-    wait_for_leader().await
+    ends_when_ready("exit 0").await
+}
+
+/// Starts a server that runs `script` after its start, and times out when it has ended.
+pub(crate) async fn ends_when_ready(script: &str) -> peer::Result {
+    let script = format!("echo up; read line; {script}");
+    let server = ct_peer!({ program: ("sh", ["-c", &script]), ready: Ready::Line("up"), input: Input::Fed }).await?;
+    let pid = server.os_pid().unwrap();
+    server.end_input()?;
+    time_out_after_end(pid).await
 }

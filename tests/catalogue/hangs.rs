@@ -4,14 +4,15 @@ use std::future::{pending, poll_fn};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Barrier, Mutex};
 use std::task::Poll;
 use std::thread;
-use std::time::Duration;
 
 use peer::prelude::*;
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::waits::{HOPELESS, at_rest, hangs};
 
 static ACCOUNTS: Mutex<u64> = Mutex::new(0);
 static JOURNAL: Mutex<u64> = Mutex::new(0);
@@ -28,17 +29,6 @@ pub(crate) fn transfer() -> u64 {
     let accounts = ACCOUNTS.lock().unwrap();
     BOTH.wait();
     *accounts + *JOURNAL.lock().unwrap() // <- deadlock deadlock_elsewhere
-}
-
-pub(crate) async fn wait_for_transfer(nodes: &Nodes) -> peer::Result {
-    nodes[1].call(transfer, ()).timeout(SECOND).await?;
-    Ok(())
-}
-
-#[peer_test(nodes = 2)]
-#[ignore = "run by score.rs"]
-async fn deadlock(nodes: Nodes) -> peer::Result {
-    wait_for_transfer(&nodes).await
 }
 
 /// Answers each request with the balance.
@@ -64,8 +54,9 @@ fn ask_for_balance(port: u16) -> peer::Result<u64> {
 #[ignore = "run by score.rs"]
 async fn deadlock_elsewhere(nodes: Nodes) -> peer::Result {
     let port = nodes[1].call(serve_balance, ()).await?;
-    nodes[0].call(ask_for_balance, (port,)).timeout(SECOND).await?;
-    Ok(())
+    let result = nodes[0].call(ask_for_balance, (port,)).timeout(HOPELESS).await;
+    at_rest(&nodes[0]).await?;
+    hangs(&nodes[1], async { result }).await
 }
 
 #[remote]
@@ -78,8 +69,7 @@ async fn transfer_later() -> u64 {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn deadlock_async(nodes: Nodes) -> peer::Result {
-    nodes[1].call(transfer_later, ()).timeout(SECOND).await?;
-    Ok(())
+    hangs(&nodes[1], nodes[1].call(transfer_later, ()).timeout(HOPELESS)).await
 }
 
 /// Blocks all threads of the runtime in which it runs.
@@ -97,8 +87,7 @@ async fn block_the_runtime() {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn blocked_runtime(nodes: Nodes) -> peer::Result {
-    nodes[1].call(block_the_runtime, ()).timeout(SECOND).await?;
-    Ok(())
+    hangs(&nodes[1], nodes[1].call(block_the_runtime, ()).timeout(HOPELESS)).await
 }
 
 /// Waits for a future that has lost its waker.
@@ -114,23 +103,30 @@ async fn await_a_row() -> u32 {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn lost_wakeup(nodes: Nodes) -> peer::Result {
-    nodes[1].call(await_a_row, ()).timeout(SECOND).await?;
-    Ok(())
+    hangs(&nodes[1], nodes[1].call(await_a_row, ()).timeout(HOPELESS)).await
+}
+
+static IS_COMPACTING: AtomicBool = AtomicBool::new(false);
+
+#[remote]
+fn is_compacting() -> bool {
+    IS_COMPACTING.load(Relaxed)
 }
 
 #[remote]
 #[rustfmt::skip]
 fn compact() -> u64 {
     let mut rows = std::hint::black_box(1_u64);
-    while rows != 0 { rows = rows.wrapping_add(2); } // <- spinning
+    while rows != 0 { rows = rows.wrapping_add(2); IS_COMPACTING.store(true, Relaxed); } // <- spinning
     rows
 }
 
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn spinning(nodes: Nodes) -> peer::Result {
-    nodes[1].call(compact, ()).timeout(SECOND).await?;
-    Ok(())
+    let result = nodes[1].call(compact, ()).timeout(HOPELESS).await;
+    support::until("the loop", async || nodes[1].call(is_compacting, ()).await.unwrap()).await;
+    Ok(result.map(drop)?)
 }
 
 #[remote]
@@ -143,7 +139,7 @@ fn export() -> peer::Result {
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn full_pipe(nodes: Nodes) -> peer::Result {
-    Ok(nodes[1].call(export, ()).timeout(SECOND).await?)
+    hangs(&nodes[1], nodes[1].call(export, ()).timeout(HOPELESS)).await
 }
 
 #[remote]
@@ -157,7 +153,8 @@ async fn load_and_meet() -> peer::Result {
 #[ignore = "run by score.rs"]
 async fn barrier_never_reached(nodes: Nodes) -> peer::Result {
     nodes[1].cast(load_and_meet, ());
-    peer::barrier("loaded").timeout(SECOND).await?;
+    at_rest(&nodes[1]).await?;
+    peer::barrier("loaded").timeout(HOPELESS).await?;
     Ok(())
 }
 

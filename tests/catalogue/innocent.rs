@@ -1,4 +1,6 @@
 //! Nodes that look suspicious, in tests that fail for another reason. No report may accuse them.
+//!
+//! The ranking accuses more after a time-out than after an assertion, so only one test fails with the latter.
 
 use std::panic::catch_unwind;
 use std::sync::{Condvar, Mutex};
@@ -97,7 +99,10 @@ async fn act(node: &Peer, act: Act) -> peer::Result {
         Act::Refuse => assert!(node.call(refuse, ()).await?.is_err()),
         Act::Halt => assert!(node.call(halt, ()).await.is_err()),
         Act::Log => node.call(log_errors, ()).await?,
-        Act::Serve => node.call(serve, ()).await?,
+        Act::Serve => {
+            node.call(serve, ()).await?;
+            crate::waits::at_rest(node).await?;
+        }
         Act::Work => node.call(work_for, (300,)).await?,
         Act::Kill => node.kill().await?,
         Act::Stop => node.stop().await?,
@@ -119,31 +124,28 @@ async fn act(node: &Peer, act: Act) -> peer::Result {
     Ok(())
 }
 
+#[peer_test(nodes = 2)]
+#[ignore = "run by score.rs"]
+async fn panics_before_an_assertion(nodes: Nodes) -> peer::Result {
+    for each in [Act::Catch, Act::CatchInAThread, Act::CatchInATask, Act::Panic] {
+        act(&nodes[1], each).await?;
+    }
+    assert_eq!(nodes.len(), 3, "a row is missing");
+    Ok(())
+}
+
 macro_rules! innocent {
     ($($name:ident: $act:ident;)*) => {$(
-        pub(crate) mod $name {
-            use super::*;
-
-            #[peer_test(nodes = 2)]
-            #[ignore = "run by score.rs"]
-            async fn assertion(nodes: Nodes) -> peer::Result {
-                act(&nodes[1], Act::$act).await?;
-                assert_eq!(nodes.len(), 3, "a row is missing");
-                Ok(())
-            }
-
-            #[peer_test(nodes = 2)]
-            #[ignore = "run by score.rs"]
-            async fn time_out(nodes: Nodes) -> peer::Result {
-                act(&nodes[1], Act::$act).await?;
-                peer::eventually(Duration::from_millis(300), async || Err::<(), _>("a row is missing")).await?;
-                Ok(())
-            }
+        #[peer_test(nodes = 2)]
+        #[ignore = "run by score.rs"]
+        async fn $name(nodes: Nodes) -> peer::Result {
+            act(&nodes[1], Act::$act).await?;
+            crate::waits::time_out().await
         }
     )*
 
-    /// The modules of these tests.
-    pub(crate) const INNOCENT: &[&str] = &[$(stringify!($name)),*];
+    /// The names of these tests.
+    pub(crate) const INNOCENT: &[&str] = &["panics_before_an_assertion", $(stringify!($name)),*];
     };
 }
 

@@ -1,28 +1,25 @@
 //! Nodes and programs that something else ends or stops.
 
-use std::time::Duration;
-
 use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, setrlimit};
 use support::{signal, until};
 
-async fn wait_for_commit() -> peer::Result {
-    peer::eventually(Duration::from_millis(500), async || Err::<(), _>("2 of 3 have it")).await?;
-    Ok(())
-}
+use crate::waits::{HOPELESS, time_out_after_end};
 
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn killed_from_outside(nodes: Nodes) -> peer::Result {
-    signal("KILL", nodes[1].os_pid().unwrap());
-    wait_for_commit().await
+    let pid = nodes[1].os_pid().unwrap();
+    signal("KILL", pid);
+    time_out_after_end(pid).await
 }
 
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn sigterm_from_outside(nodes: Nodes) -> peer::Result {
-    signal("TERM", nodes[1].os_pid().unwrap());
-    wait_for_commit().await
+    let pid = nodes[1].os_pid().unwrap();
+    signal("TERM", pid);
+    time_out_after_end(pid).await
 }
 
 #[remote]
@@ -38,7 +35,7 @@ async fn stopped_from_outside(nodes: Nodes) -> peer::Result {
     // The node answers calls until one of its threads has received the signal and stopped the others.
     let status = || std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
     until("the node to stop", async || status().contains("State:\tT")).await;
-    nodes[1].call(count, ()).timeout(Duration::from_secs(1)).await?;
+    nodes[1].call(count, ()).timeout(HOPELESS).await?;
     Ok(())
 }
 
@@ -58,9 +55,7 @@ async fn ulimit_v(nodes: Nodes) -> peer::Result {
 #[peer_test]
 #[ignore = "run by score.rs"]
 async fn program_dies() -> peer::Result {
-    let script = "echo up; sleep 0.1; echo 'Bad file format reading the append only file' >&2; exit 1";
-    ct_peer!({ program: ("sh", ["-c", script]), ready: Ready::Line("up") }).await?;
-    wait_for_commit().await
+    crate::crashes::ends_when_ready("echo 'Bad file format reading the append only file' >&2; exit 1").await
 }
 
 #[peer_test]

@@ -2,6 +2,8 @@
 
 use peer::prelude::*;
 
+use crate::waits::{at_rest, time_out};
+
 #[peer_test(nodes = 2)]
 #[ignore = "run by score.rs"]
 async fn assertion_in_origin(nodes: Nodes) {
@@ -51,12 +53,6 @@ async fn panic_in_async_fn(nodes: Nodes) -> peer::Result {
     Ok(nodes[1].call(apply_later, ()).await?)
 }
 
-/// Waits for an answer of the cluster that never comes, since something else has failed.
-async fn wait_for_commit() -> peer::Result {
-    peer::eventually(std::time::Duration::from_millis(500), async || Err::<(), _>("2 of 3 have it")).await?;
-    Ok(())
-}
-
 #[remote]
 fn replicate() {
     panic!("the disk is full"); // <- panic_in_cast
@@ -66,7 +62,8 @@ fn replicate() {
 #[ignore = "run by score.rs"]
 async fn panic_in_cast(nodes: Nodes) -> peer::Result {
     nodes[1].cast(replicate, ());
-    wait_for_commit().await
+    at_rest(&nodes[1]).await?;
+    time_out().await
 }
 
 #[remote]
@@ -80,7 +77,8 @@ async fn replicate_in_a_task() {
 #[ignore = "run by score.rs"]
 async fn panic_in_detached_task(nodes: Nodes) -> peer::Result {
     nodes[1].call(replicate_in_a_task, ()).await?;
-    wait_for_commit().await
+    at_rest(&nodes[1]).await?;
+    time_out().await
 }
 
 #[remote]
@@ -94,7 +92,8 @@ fn replicate_in_a_thread() {
 #[ignore = "run by score.rs"]
 async fn panic_in_thread(nodes: Nodes) -> peer::Result {
     nodes[1].call(replicate_in_a_thread, ()).await?;
-    wait_for_commit().await
+    at_rest(&nodes[1]).await?;
+    time_out().await
 }
 
 struct Snapshot;

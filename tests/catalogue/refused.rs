@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use peer::prelude::*;
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter, apply_filter_all_threads};
 
-use crate::{crashes, hangs};
+use crate::{crashes, hangs, waits};
 
 /// Makes `ptrace` fail in this process and in those that it starts.
 fn refuse_tracing() {
@@ -19,7 +19,7 @@ fn refuse_tracing() {
 #[ignore = "run by score.rs"]
 async fn deadlock(nodes: Nodes) -> peer::Result {
     refuse_tracing();
-    hangs::wait_for_transfer(&nodes).await
+    waits::hangs(&nodes[1], nodes[1].call(hangs::transfer, ()).timeout(waits::HOPELESS)).await
 }
 
 #[peer_test(nodes = 2)]

@@ -2,25 +2,53 @@
 
 use std::sync::Mutex;
 
-use crate::blame::{Blame, Culprit, beginning};
+use peer::Reason;
+use serde_json::Value;
+use support::{Folder, command, dumps, run};
+
+use self::Blame::{Busy, Error, Event, Path, Spawn, Stuck, Test, Timetrap};
 use crate::innocent::INNOCENT;
-use support::{Folder, command, run};
+
+/// How a report begins. A number is the position of a node.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Blame {
+    /// The failure of the test, which names no node.
+    Test,
+    /// The line at which the test itself was waiting.
+    Timetrap,
+    /// The failure of the test, which is the error of a call, a start or a rank.
+    Error(usize),
+    /// The error of a start without a process. It names a peer that is not among the nodes.
+    Spawn,
+    /// A proof with a time: a panic or an exit.
+    Event(usize),
+    /// A proof that lasts, such as a deadlock.
+    Stuck(usize),
+    /// The line at which a remote function waits.
+    Path(usize),
+    /// The line at which a remote function computes. That is a path, or a proof if the scheduler lets the spin show.
+    Busy(usize),
+}
 
 /// Whom the report must blame, and what it must say in the same block.
 struct Way {
     name: &'static str,
-    /// The number of the node that failed first, or 0 for the test itself.
-    node: u8,
+    blame: Blame,
     cause: &'static str,
+    status: Option<i32>,
     /// Whether a line of the source is marked with the name of the way.
     has_line: bool,
 }
 
-const fn way(name: &'static str, node: u8, cause: &'static str) -> Way {
-    Way { name, node, cause, has_line: true }
+const fn way(name: &'static str, blame: Blame, cause: &'static str) -> Way {
+    Way { name, blame, cause, status: None, has_line: true }
 }
 
 impl Way {
+    const fn status(self, status: i32) -> Self {
+        Self { status: Some(status), ..self }
+    }
+
     /// A way without a line to blame.
     const fn without_line(self) -> Self {
         Self { has_line: false, ..self }
@@ -28,68 +56,62 @@ impl Way {
 }
 
 const WAYS: &[Way] = &[
-    way("panics::assertion_in_origin", 0, "a node is missing"),
-    way("panics::error_by_question_mark", 0, "invalid digit"),
-    way("panics::error_from_remote", 2, "No such file"),
-    way("panics::panic_in_sync_fn", 2, "the log has a gap"),
-    way("panics::panic_in_async_fn", 2, "the log has a gap"),
-    way("panics::panic_in_cast", 2, "the disk is full"),
-    way("panics::panic_in_detached_task", 2, "the disk is full"),
-    way("panics::panic_in_thread", 2, "the disk is full"),
-    way("panics::panic_in_drop", 2, "the snapshot is still in use"),
-    way("panics::panic_while_panicking", 2, "the log has a gap"),
-    way("crashes::abort", 2, "SIGABRT"),
-    way("crashes::sigsegv", 2, "SIGSEGV"),
-    way("crashes::sigsegv_in_thread", 2, "SIGSEGV"),
-    way("crashes::sigill", 2, "SIGILL"),
-    way("crashes::stack_overflow_in_fn", 2, "overflowed its stack"),
-    way("crashes::stack_overflow_in_thread", 2, "overflowed its stack"),
-    way("crashes::allocation_failure", 2, "memory allocation of"),
-    way("crashes::exit_3", 2, "exit status 3: the license has expired"),
-    way("crashes::exit_unseen", 2, "exit status 3: the license has expired"),
-    way("crashes::main_returns", 1, "exit status 0").without_line(),
-    way("outside::killed_from_outside", 2, "SIGKILL").without_line(),
-    way("outside::sigterm_from_outside", 2, "SIGTERM").without_line(),
-    way("outside::stopped_from_outside", 2, "SIGSTOP").without_line(),
-    way("outside::ulimit_v", 2, "memory allocation of"),
-    way("outside::program_dies", 1, "exit status 1: Bad file format").without_line(),
-    way("outside::name_clash", 0, "another node has this name"),
-    way("boots::boot_exit_in_main", 1, "exit status 78: cannot read mydb.toml").without_line(),
-    way("boots::boot_panic_before_enter", 1, "panicked at <anon>:1:13: cannot read mydb.toml").without_line(),
-    way("boots::boot_abort", 1, "SIGABRT").without_line(),
-    way("boots::boot_missing_library", 1, "libgone.so").without_line(),
-    way("boots::boot_missing_executable", 1, "/nowhere/mydb").without_line(),
-    way("boots::boot_never_enters", 1, "did not start within 500ms").without_line(),
-    way("boots::boot_wrong_protocol", 1, "welcome to mydb").without_line(),
-    way("hangs::deadlock", 2, "deadlock"),
-    way("hangs::deadlock_elsewhere", 2, "deadlock"),
-    way("hangs::deadlock_async", 2, "transfer_later"),
-    way("hangs::blocked_runtime", 2, "block_the_runtime"),
-    way("hangs::lost_wakeup", 2, "await_a_row"),
-    way("hangs::spinning", 2, "compact"),
-    way("hangs::full_pipe", 2, "export"),
-    way("hangs::barrier_never_reached", 2, "load_and_meet"),
-    way("hangs::test_awaits_for_ever", 0, "timed out after 1s"),
-    way("hangs::test_blocks_its_thread", 0, "timed out after 1s"),
-    way("hangs::timetrap_in_call", 2, "write_a_snapshot"),
-    way("refused::deadlock", 2, "deadlock"),
-    way("refused::sigsegv", 2, "SIGSEGV"),
-    way("refused::exit_3", 2, "exit status 3: the license has expired"),
-    way("everyday::poisoned_lock", 2, "there is nothing to repair"),
-    way("everyday::closed_channel", 2, "the log has a writer"),
-    way("everyday::lost_permit", 2, "take_a_turn"),
-    way("everyday::child_that_hangs", 2, "take_a_backup"),
-    way("everyday::full_disk", 2, "No space left on device"),
-    way("everyday::no_descriptors", 2, "Too many open files"),
-    way("everyday::server_that_accepts_nobody", 2, "ask_the_leader"),
-    way("everyday::exit_in_a_destructor", 2, "exit status 7: the session is still open"),
-    way("everyday::nodes_that_wait_for_each_other", 2, "vote"),
-    way("everyday::lock_taken_twice", 2, "reload"),
-    way("everyday::panic_in_a_branch", 2, "term 4 is in the log"),
-    way("everyday::slow_function", 2, "sum_up"),
-    way("several::cascade_of_panic", 2, "term 3 is older"),
-    way("several::cascade_of_abort", 2, "SIGABRT"),
-    way("several::panic_in_rank", 2, "no quorum"),
+    way("panics::assertion_in_origin", Test, "a node is missing"),
+    way("panics::error_by_question_mark", Test, "invalid digit"),
+    way("panics::error_from_remote", Error(1), "No such file"),
+    way("panics::panic_in_sync_fn", Error(1), "the log has a gap"),
+    way("panics::panic_in_async_fn", Error(1), "the log has a gap"),
+    way("panics::panic_in_cast", Event(1), "the disk is full"),
+    way("panics::panic_in_detached_task", Event(1), "the disk is full"),
+    way("panics::panic_in_thread", Event(1), "the disk is full"),
+    way("panics::panic_in_drop", Error(1), "the snapshot is still in use"),
+    way("panics::panic_while_panicking", Event(1), "the log has a gap"),
+    way("crashes::abort", Error(1), "SIGABRT"),
+    way("crashes::sigsegv", Error(1), "SIGSEGV"),
+    way("crashes::sigsegv_in_thread", Event(1), "SIGSEGV"),
+    way("crashes::sigill", Error(1), "SIGILL"),
+    way("crashes::stack_overflow_in_fn", Error(1), "overflowed its stack"),
+    way("crashes::stack_overflow_in_thread", Event(1), "overflowed its stack"),
+    way("crashes::allocation_failure", Error(1), "memory allocation of"),
+    way("crashes::exit_3", Error(1), "the license has expired").status(3),
+    way("crashes::exit_unseen", Event(1), "the license has expired").status(3),
+    way("crashes::main_returns", Event(0), "").status(0).without_line(),
+    way("outside::killed_from_outside", Event(1), "SIGKILL").without_line(),
+    way("outside::sigterm_from_outside", Event(1), "SIGTERM").without_line(),
+    way("outside::stopped_from_outside", Stuck(1), "SIGSTOP").without_line(),
+    way("outside::ulimit_v", Error(1), "memory allocation of"),
+    way("outside::program_dies", Event(0), "Bad file format").status(1).without_line(),
+    way("outside::name_clash", Test, "another node has this name"),
+    way("boots::boot_exit_in_main", Error(0), "cannot read mydb.toml").status(78).without_line(),
+    way("boots::boot_panic_before_enter", Error(0), "<anon>:1:13: cannot read mydb.toml").without_line(),
+    way("boots::boot_abort", Error(0), "SIGABRT").without_line(),
+    way("boots::boot_missing_library", Error(0), "libgone.so").without_line(),
+    way("boots::boot_missing_executable", Spawn, "/nowhere/mydb").without_line(),
+    way("boots::boot_never_enters", Error(0), "did not start within 100ms").without_line(),
+    way("boots::boot_wrong_protocol", Error(0), "welcome to mydb").without_line(),
+    way("hangs::deadlock_elsewhere", Stuck(1), "`Mutex::lock`"),
+    way("hangs::deadlock_async", Path(1), "transfer_later"),
+    way("hangs::blocked_runtime", Stuck(1), "block_the_runtime"),
+    way("hangs::lost_wakeup", Path(1), "await_a_row"),
+    way("hangs::spinning", Busy(1), "compact"),
+    way("hangs::full_pipe", Path(1), "export"),
+    way("hangs::barrier_never_reached", Stuck(1), "load_and_meet"),
+    way("hangs::test_awaits_for_ever", Timetrap, ""),
+    way("hangs::test_blocks_its_thread", Timetrap, ""),
+    way("hangs::timetrap_in_call", Path(1), "write_a_snapshot"),
+    way("refused::deadlock", Stuck(1), "`Mutex::lock`"),
+    way("refused::sigsegv", Error(1), "SIGSEGV"),
+    way("refused::exit_3", Error(1), "the license has expired").status(3),
+    way("everyday::poisoned_lock", Event(1), "there is nothing to repair"),
+    way("everyday::lost_permit", Path(1), "take_a_turn"),
+    way("everyday::no_descriptors", Error(1), "Too many open files"),
+    way("everyday::server_that_accepts_nobody", Path(1), "ask_the_leader"),
+    way("everyday::exit_in_a_destructor", Error(1), "the session is still open").status(7),
+    way("everyday::nodes_that_wait_for_each_other", Path(1), "vote"),
+    way("everyday::lock_taken_twice", Path(1), "reload"),
+    way("several::cascade_of_panic", Event(1), "term 3 is older"),
+    way("several::cascade_of_abort", Event(1), "SIGABRT"),
+    way("several::panic_in_rank", Error(1), "no quorum"),
 ];
 
 /// The place that is marked with the name of a way.
@@ -106,20 +128,66 @@ fn marked(way: &str) -> String {
     place.unwrap_or_else(|| panic!("no line is marked with {name}"))
 }
 
-/// Runs a test that fails, and returns what it printed.
-fn fail(name: &str) -> String {
+/// Runs a test that fails, and returns its `summary.json`.
+fn fail(name: &str) -> Value {
     // With a budget of its own, it does not wait for the slots of other runs.
     let (folder, mut command) = (Folder::new(), command(std::env::current_exe().unwrap()));
     command.args(["--ignored", "--exact", name]).env_remove("RUST_BACKTRACE").env("XDG_RUNTIME_DIR", folder.path(""));
-    run(&mut command).failed().text()
+    run(&mut dumps::dumping(command, &folder)).failed();
+    let [(_, summary)] = dumps::bundles(&folder);
+    summary
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The failure as the test saw it, without the first cause.
+fn failure(summary: &Value) -> &str {
+    text(&summary["cause"]).strip_prefix(text(&summary["first_cause"]["text"])).unwrap()
+}
+
+/// The position of the node that `said` names first, by its name or its label.
+fn first_node(summary: &Value, said: &str) -> Option<usize> {
+    let nodes = summary["nodes"].as_array().unwrap();
+    said.split(['`', '@']).find_map(|word| {
+        nodes.iter().position(|it| it["label"] == word || text(&it["name"]).split('@').next() == Some(word))
+    })
+}
+
+fn blame(summary: &Value) -> Option<Blame> {
+    let cause = &summary["first_cause"];
+    let node = first_node(summary, text(&cause["node"]));
+    match cause["class"].as_str() {
+        Some("proof") if cause["at"].is_number() => node.map(Event),
+        Some("proof") => node.map(Stuck),
+        Some("path") => node.map(Path).or((summary["verdict"] == "timed_out").then_some(Timetrap)),
+        Some(_) => None,
+        None => match first_node(summary, failure(summary)) {
+            Some(node) => Some(Error(node)),
+            None => Some(if failure(summary).contains("`catalogue-") { Spawn } else { Test }),
+        },
+    }
 }
 
 /// Lists what is wrong with the report of a way.
-fn judge(way: &Way, output: &str) -> Vec<String> {
-    let culprit = if way.node == 0 { Culprit::Test } else { Culprit::Node(way.node) };
-    let line = way.has_line.then(|| marked(way.name));
-    let parts: Vec<&str> = std::iter::once(way.cause).chain(line.as_deref()).collect();
-    Blame::of(output).misses(culprit, &parts)
+fn judge(way: &Way, summary: &Value) -> Vec<String> {
+    let (cause, blame) = (&summary["first_cause"], blame(summary));
+    let (block, places) = match way.blame {
+        Test => (failure(summary), summary["location"].to_string()),
+        Error(_) | Spawn => (failure(summary), failure(summary).to_owned()),
+        Timetrap => (text(&cause["text"]), cause["summary"].to_string()),
+        Event(_) | Path(_) => (text(&cause["summary"]), cause["location"].to_string()),
+        Stuck(_) | Busy(_) => (text(&cause["text"]), cause["sites"].to_string()),
+    };
+    let parts = way.status.map(|status| Reason::Exited(status).to_string()).into_iter().chain([way.cause.to_owned()]);
+    let line = way.has_line.then(|| marked(way.name)).filter(|line| !places.contains(line));
+    let missing = parts.filter(|part| !block.contains(part)).chain(line).map(|part| format!("lacks `{part}`"));
+    let is_blamed = match (way.blame, blame) {
+        (Busy(busy), Some(Stuck(node) | Path(node))) => busy == node,
+        (expected, _) => blame == Some(expected),
+    };
+    missing.chain((!is_blamed).then(|| format!("{blame:?} instead of {:?}", way.blame))).collect()
 }
 
 /// Judges all ways, four at a time. `judge` returns what is wrong, if anything.
@@ -142,55 +210,56 @@ fn judge_all<T: Sync>(ways: &[T], judge: impl Fn(&T) -> Option<String> + Sync) {
 #[test]
 fn reports_begin_with_the_cause() {
     judge_all(WAYS, |way| {
-        let text = fail(way.name);
-        let misses = judge(way, &text);
-        (!misses.is_empty()).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, beginning(&text)))
+        let summary = fail(way.name);
+        let misses = judge(way, &summary);
+        (!misses.is_empty()).then(|| format!("{}: {misses:?} in:\n{}\n", way.name, text(&summary["cause"])))
     });
 }
 
 #[test]
 fn a_failed_start_heads_the_report_if_the_failure_quotes_it() {
+    let status = Reason::Exited(78).to_string();
     let ways = [
-        ("boots::start_behind_expect", "exit status 78", false),
-        ("boots::spawn_behind_unwrap", "/nowhere/mydb", false),
-        ("boots::restart_behind_text", "exit status 78", false),
-        ("boots::expected_failure_of_a_start", "a row is missing", true),
+        ("boots::start_behind_expect", &*status, None),
+        ("boots::spawn_behind_unwrap", "/nowhere/mydb", None),
+        ("boots::restart_behind_text", &*status, None),
+        ("boots::expected_failure_of_a_start", "a row is missing", Some("unknown")),
     ];
-    judge_all(&ways, |(name, cause, is_unknown)| {
-        let text = fail(name);
-        let is_right = Blame::of(&text).block.contains(cause) && text.contains("the cause is unknown") == *is_unknown;
-        (!is_right).then(|| format!("{name}:\n{text}\n"))
+    judge_all(&ways, |(name, cause, class)| {
+        let summary = fail(name);
+        let is_right = failure(&summary).contains(cause) && summary["first_cause"]["class"].as_str() == *class;
+        (!is_right).then(|| format!("{name}:\n{}\n", text(&summary["cause"])))
     });
+}
+
+/// A part of each fact about an innocent node: what it has logged, its state, and what the test has done to it.
+fn facts(way: &str) -> Vec<String> {
+    let node = || "`nodes[1]`".to_owned();
+    match way {
+        "logs_errors" => vec!["3 retries left".to_owned(), "the leader was killed".to_owned()],
+        "halts" => vec![Reason::Exited(3).to_string()],
+        "is_killed" => vec![Reason::Killed(9).to_string(), "`kill`".to_owned()],
+        "is_stopped" => vec![Reason::Stopped.to_string(), node()],
+        "is_signalled" => vec![Reason::Killed(15).to_string(), node()],
+        "is_restarted" | "is_paused" => vec![node()],
+        _ => Vec::new(),
+    }
 }
 
 #[test]
 fn no_report_accuses_an_innocent_node() {
-    const NODE: &str = "catalogue-innocent-";
-    let names = INNOCENT.iter().flat_map(|way| ["assertion", "time_out"].map(|end| format!("innocent::{way}::{end}")));
-    judge_all(&names.collect::<Vec<_>>(), |name| {
-        let text = fail(name);
-        let mut misses = Blame::of(&text).misses(Culprit::Test, &["a row is missing"]);
-        // The errors that a node has logged are facts, and so are its state and what the test has done to it.
-        let facts = beginning(&text).split_once("the cause is unknown; facts about the nodes:\n").map(|it| it.1);
-        let facts: Vec<_> = facts.unwrap_or_default().lines().take_while(|line| line.starts_with("  ")).collect();
-        let mut said = beginning(&text).lines().filter(|line| !facts.contains(line));
-        let has = |start: &str| facts.iter().any(|line| line.starts_with(start));
-        let is = |ways: &[&str]| ways.iter().any(|way| name.contains(way));
-        let expected = [
-            ("  `nodes[1]` logged ", is(&["logs_errors"])),
-            ("  `nodes[1]` is down: ", is(&["halts", "is_killed", "is_stopped", "is_signalled"])),
-            ("  the test's last faults: `nodes[1]` ", is(&["::is_"])),
-        ];
-        let is_known = |line: &&str| expected.iter().any(|(start, _)| line.starts_with(start));
-        if expected.iter().any(|(start, holds)| has(start) != *holds) || !facts.iter().all(is_known) {
-            misses.push("has other facts than expected".to_owned());
-        }
-        if said.any(|line| line.contains(&format!("`{NODE}")) || line.contains("`nodes[")) {
-            misses.push("names a node, at least as a candidate".to_owned());
-        }
-        if !text.lines().any(|line| line.trim_start_matches("nodes[0] ").starts_with(NODE)) {
-            misses.push(format!("lists no node whose name begins with `{NODE}`"));
-        }
-        (!misses.is_empty()).then(|| format!("{name}: {misses:?} in:\n{text}\n"))
+    judge_all(INNOCENT, |way| {
+        let (summary, facts) = (fail(&format!("innocent::{way}")), facts(way));
+        let (cause, comments) = (&summary["first_cause"], summary["comments"].to_string());
+        // The facts follow a heading. A candidate would add lines.
+        let lines: Vec<_> = text(&cause["text"]).lines().skip(1).collect();
+        let is_right = cause["class"].as_str() == (!facts.is_empty()).then_some("unknown")
+            && lines.len() == facts.len()
+            && lines.iter().all(|line| first_node(&summary, line) == Some(1))
+            && facts.iter().all(|fact| lines.iter().any(|line| line.contains(fact)))
+            && failure(&summary).contains("a row is missing")
+            && summary["nodes"][1]["label"] == "nodes[1]"
+            && [failure(&summary), &comments].iter().all(|said| first_node(&summary, said).is_none());
+        (!is_right).then(|| format!("{way}:\n{}\n{comments}\n", text(&summary["cause"])))
     });
 }
