@@ -105,18 +105,23 @@ async fn leaking_program() -> peer::Result {
     exhaust(&peer::start_link(options.ready(Ready::Line("listening"))).await?, port).await
 }
 
+/// The only line of the first cause that has `part`.
+#[track_caller]
+fn fact<'a>(summary: &'a Value, part: &str) -> &'a str {
+    let text = summary["first_cause"]["text"].as_str().unwrap();
+    match text.lines().filter(|line| line.contains(part)).collect::<Vec<_>>()[..] {
+        [line] => line,
+        _ => panic!("not exactly one line has `{part}`:\n{text}"),
+    }
+}
+
 /// Checks the lines and the fields for the node at `position`, and that no other node has any.
 fn shows_the_leak(name: &str, position: usize) {
-    let (report, summary) = fail(name);
-    let line = |part: &str| match report.lines().filter(|line| line.contains(part)).collect::<Vec<_>>()[..] {
-        [line] => line.split_once(part).unwrap(),
-        _ => panic!("not exactly one line has `{part}`:\n{report}"),
-    };
-    let (full, rest) = line(" has 96 of 96 descriptors open");
-    assert_eq!(rest, ", and 12 connections that it has not accepted");
-    let (logger, rest) = line(" logged 16 times, first at ");
-    says(rest, &["s: accept: Too many open files"]);
-    assert_eq!(full, logger);
+    let (_, summary) = fail(name);
+    let node = &summary["nodes"][position];
+    let shown = node["label"].as_str().or(node["name"].as_str().unwrap().split('@').next()).unwrap();
+    says(fact(&summary, &format!(" {LIMIT} ")), &[shown, &format!(" {WAITING} ")]);
+    says(fact(&summary, "accept: Too many open files"), &[shown, " 16 "]);
 
     for (at, node) in summary["nodes"].as_array().unwrap().iter().enumerate() {
         assert!(node["resident_bytes"].as_u64() > Some(1 << 20), "{node}");
@@ -168,7 +173,7 @@ async fn healthy_node(nodes: Nodes) -> peer::Result {
 #[peer_test]
 fn a_connection_that_a_node_is_about_to_accept_is_not_shown() {
     let (report, summary) = fail("healthy_node");
-    assert!(!report.contains("not accepted"), "{report}");
+    assert!(summary["first_cause"].is_null(), "{report}");
     assert_eq!(summary["nodes"][0]["listeners"][0]["unaccepted"], 0);
 }
 
@@ -190,13 +195,14 @@ async fn replicas_without_a_primary() -> peer::Result {
 }
 
 #[peer_test]
-fn equal_errors_of_several_servers_are_one_line() {
+fn the_errors_of_redis_are_read_from_its_log() {
     installed("redis-server", "redis-server");
-    let (report, summary) = fail("replicas_without_a_primary");
-    let [line] = report.lines().filter(|line| line.contains(" logged ")).collect::<Vec<_>>()[..] else {
-        panic!("{report}")
-    };
-    says(line, &["` and 1 more node logged ", ": Error condition on socket for SYNC: Connection refused"]);
+    let (_, summary) = fail("replicas_without_a_primary");
+    for replica in [1, 2] {
+        let errors = summary["nodes"][replica]["errors"].as_array().unwrap();
+        let texts: Vec<_> = errors.iter().map(|error| &error["text"]).collect();
+        assert_eq!(texts, ["Error condition on socket for SYNC: Connection refused"]);
+    }
     assert_eq!(summary["nodes"][0]["errors"], json!([]));
     assert_eq!(summary["nodes"][0]["not_rust"], true);
 }
