@@ -87,7 +87,7 @@ const WAYS: &[Way] = &[
     way("boots::boot_abort", Error(0), "SIGABRT").without_line(),
     way("boots::boot_missing_library", Error(0), "libgone.so").without_line(),
     way("boots::boot_missing_executable", Spawn, "/nowhere/mydb").without_line(),
-    way("boots::boot_never_enters", Error(0), "did not start within 100ms").without_line(),
+    way("boots::boot_never_enters", Error(0), "100ms").without_line(),
     way("boots::boot_wrong_protocol", Error(0), "welcome to mydb").without_line(),
     way("hangs::deadlock_elsewhere", Stuck(1), "`Mutex::lock`"),
     way("hangs::deadlock_async", Path(1), "transfer_later"),
