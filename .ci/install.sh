@@ -36,6 +36,10 @@ install_linker() {
     command -v cc >/dev/null || from_debian gcc libc6-dev
 }
 
+install_jq() {
+    command -v jq >/dev/null || from_debian jq
+}
+
 install_nextest() {
     cargo nextest --version >/dev/null 2>&1 || run 30m cargo install --quiet --locked cargo-nextest
 }
@@ -115,7 +119,7 @@ unpack_debians() {
     run 15m xargs --max-args=1 --max-procs=2 tests/erlang/debian <<<"trixie sid"
 }
 
-# Everything that the tests with real programs use. `CI` makes them fail without it.
+# Everything that the tests with real programs use, except the newer releases of Erlang. `CI` makes them fail without it.
 install_programs() {
     local missing=()
     command -v erl >/dev/null || missing+=(erlang-base)
@@ -165,5 +169,4 @@ install_programs() {
     [ -x "$cache/peer-readers/bin/cargo2junit" ] ||
         run 5m cargo install --quiet --locked --debug --root "$cache/peer-readers" cargo2junit
     start_docker
-    unpack_debians
 }

@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use peer::prelude::*;
 
-use crate::run::{Run, Runner, executable};
+use crate::run::{Run, Runner, WORKSPACE, executable, same_build};
 
 #[peer_test(nodes = 1, program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?, args = ["0"])]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
@@ -29,8 +29,8 @@ fn all_processes_of_a_run_share_one_build() {
     executable("failures");
     let variable = format!("CARGO={}", cargo.display());
     let nextest =
-        ["env", &variable, "cargo-nextest", "nextest", "run", "-p", "styles", "--test", "failures", "healthy::"];
-    let ran = Run::of(&nextest, "").finish();
+        ["env", "-C", WORKSPACE, &variable, "cargo-nextest", "nextest", "run", "--test", "failures", "healthy::"];
+    let ran = Run::of(&[&nextest, &same_build()[..]].concat(), "").finish();
     assert!(ran.has_passed, "{}", ran.text);
     assert_eq!(fs::read_to_string(calls).unwrap().lines().filter(|call| *call == "build").count(), 1);
 }

@@ -20,15 +20,23 @@ pub const RUNNERS: [Runner; 2] = [Runner::Libtest, Runner::Nextest];
 
 const TARGETS: [&str; 5] = ["failures", "own_runner", "threads", "hooks", "hooks_main"];
 
+pub const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+
+/// The arguments with which cargo, started in [`WORKSPACE`], reuses the build of this test.
+pub fn same_build() -> Vec<&'static str> {
+    static BUILD: LazyLock<String> = LazyLock::new(|| std::env::var("CONSUMERS_BUILD").unwrap_or("-p styles".into()));
+    BUILD.split(' ').collect()
+}
+
 /// The executable of each target.
 static BUILT: LazyLock<HashMap<&str, PathBuf>> = LazyLock::new(|| {
     peer::cargo_bin("notes").unwrap();
     let mut cargo = Command::new(env!("CARGO"));
-    let built =
-        cargo.args(["test", "-p", "styles", "--no-run"]).args(TARGETS.map(|it| format!("--test={it}"))).output();
+    cargo.current_dir(WORKSPACE).args(["test", "--no-run"]).args(same_build());
+    let built = cargo.args(TARGETS.map(|it| format!("--test={it}"))).output();
     let text = String::from_utf8(built.unwrap().stderr).unwrap();
     let path = |target| Some(text.split_once(&format!("Executable tests/{target}.rs ("))?.1.split_once(")\n")?.0);
-    let workspace = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let workspace = Path::new(WORKSPACE);
     TARGETS.map(|target| (target, workspace.join(path(target).expect(&text)))).into()
 });
 
@@ -54,18 +62,8 @@ impl Run {
         let command = match runner {
             Runner::Libtest => vec![program.to_str().unwrap(), &threads],
             Runner::Nextest => {
-                vec![
-                    env!("CARGO"),
-                    "nextest",
-                    "run",
-                    "-p",
-                    "styles",
-                    "--no-fail-fast",
-                    "--no-output-indent",
-                    &threads,
-                    "--test",
-                    target,
-                ]
+                let options = ["--no-fail-fast", "--no-output-indent", &threads, "--test", target];
+                [&["env", "-C", WORKSPACE, env!("CARGO"), "nextest", "run"], &same_build()[..], &options].concat()
             }
         };
         // A build in each run would count against the time-out attributes of the tests.
