@@ -4,6 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use peer::Reason;
+use support::dumps::bundles;
 use support::suite::executable;
 use support::{Folder, Ran, command, run, says};
 
@@ -43,12 +45,12 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
             panic!("{files:?}");
         };
         let dumps = [first, second].map(|file| fs::read_to_string(bundle.join(file)).unwrap());
-        says(&dumps[0], &["went down: exit status 4", "command line: "]);
-        says(&dumps[1], &["went down: exit status 5", "--crashing"]);
+        says(&dumps[0], &[&format!("went down: {}", Reason::Exited(4)), "--peer-node"]);
+        says(&dumps[1], &[&Reason::Exited(5).to_string(), "--crashing"]);
         assert!(first.starts_with("crash_dump."), "{first}");
         says(
             fs::read_to_string(bundle.join("report.txt")).unwrap(),
-            &["cases::is_taken_down_by_a_peer", "exit status 5"],
+            &["cases::is_taken_down_by_a_peer", &Reason::Exited(5).to_string()],
         );
 
         let page = fs::read_to_string(page).unwrap();
@@ -58,7 +60,7 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
         says(&page, &[r#""text":"booted""#]);
         says(
             fs::read_to_string(run.join("index.html")).unwrap(),
-            &["cases-is_taken_down_by_a_peer/index.html\"", "a node went down"],
+            &["cases-is_taken_down_by_a_peer/index.html\"", &Reason::Exited(5).to_string()],
         );
     }
 }
@@ -66,16 +68,16 @@ fn a_failed_test_leaves_a_bundle_under_both_harnesses() {
 /// Nextest runs each test with this flag.
 #[test]
 fn output_that_was_shown_live_is_in_the_bundle_too() {
-    let folder = Folder::new();
     for exe in [executable("suite_main_stock"), executable("suite_main")] {
+        let folder = Folder::new();
         let mut command = command(exe);
         command.args(["--include-ignored", "--exact", "cases::fails_at_question_mark", "--nocapture"]);
         let ran = run(command.env("PEER_DUMP_DIR", folder.path("dumps"))).failed();
         let (text, printed) = (ran.text(), "hello from a node: before the question mark");
         assert_eq!(text.matches(printed).count(), 1, "{text}");
-        let page = text.lines().find_map(|line| line.trim().strip_prefix("its bundle: ")).unwrap();
+        let [(bundle, _)] = bundles(&folder);
         for file in ["index.html", "report.txt"] {
-            says(fs::read_to_string(Path::new(page).with_file_name(file)).unwrap(), &[printed]);
+            says(fs::read_to_string(bundle.join(file)).unwrap(), &[printed]);
         }
     }
 }
@@ -163,8 +165,8 @@ fn the_bundle_and_the_rerun_command_need_only_the_variables_of_cargo() {
         test.args(["--ignored", "--exact", TEST]).env_remove("PEER_DUMP_DIR").env("LD_LIBRARY_PATH", output);
         test.env("CARGO_PKG_NAME", "peer-suites").env("CARGO_MANIFEST_DIR", support::root().join("tests/suites"));
         run(&mut test).failed().says(&[
-            &format!("its bundle: {}/", folder.path("target/peer-dumps").display()),
-            &format!("rerun: cargo test -p peer-suites --test suite_main{flags} -- --ignored --exact {TEST}\n"),
+            &format!(" {}/", folder.path("target/peer-dumps").display()),
+            &format!(" cargo test -p peer-suites --test suite_main{flags} -- --ignored --exact {TEST}\n"),
         ]);
     }
 }
@@ -182,7 +184,7 @@ fn the_directory_is_read_as_people_type_it() {
         says(with(&exe, value), &[&format!("/out/{directory}/2")]);
     }
     for value in ["", "off", "0", "False"] {
-        assert!(!with(&exe, value).contains(" bundle: "), "{value}");
+        assert!(!with(&exe, value).contains("index.html"), "{value}");
     }
     says(
         with(&outside, "on"),

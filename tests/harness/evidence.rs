@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 use support::dumps::{BOTH, below, bundles, dumping, location, remove_kept, text};
-use support::runs::start;
+use support::runs::{has_line, start};
 use support::suite::{cargo, executable, suite};
 use support::{Folder, run, says};
 
@@ -68,10 +68,7 @@ fn a_flaky_test_keeps_the_bundle_of_its_failed_attempt() {
             &["SIGABRT", "core file: "],
         );
         says(text(bundle.join("../../index.html")), &["<td>flaky", "evidence-is_flaky-attempt-1/index.html"]);
-        says(
-            text(folder.path("summary.md")),
-            &["**failed** on attempt 1 of 2", "is **flaky**: it passed on attempt 2 of 2"],
-        );
+        says(text(folder.path("summary.md")), &[" on attempt 1 of 2", "is **flaky**: it passed on attempt 2 of 2"]);
     }
 }
 
@@ -83,8 +80,9 @@ fn a_terminated_run_reports_where_its_nodes_hang() {
         let run = start(dumping(cargo(&["test"], &[target]), &folder), &["evidence::deadlocks"], None);
         run.hangs(2);
         run.terminate();
-        run.ended().says(&["`evidence::deadlocks` was interrupted", "its bundle: "]);
+        let ran = run.ended();
         let [(bundle, summary)] = bundles(&folder);
+        ran.says(&[summary["cause"].as_str().unwrap().lines().last().unwrap(), bundle.to_str().unwrap()]);
         assert_eq!(summary["verdict"], "interrupted");
         says(text(bundle.join("stacks.txt")), &[&location("let _second")]);
     }
@@ -124,7 +122,7 @@ fn text_of_users_is_no_workflow_command() {
         let printed = run(command.env("GITHUB_ACTIONS", "true").env("NEXTEST", "1")).failed().text();
         says(&printed, &["error]b", ":error::c"]);
         assert!(!printed.lines().any(|line| line.contains("##[") || line.trim().starts_with("::")), "{printed}");
-        says(text(folder.path("summary.md")), &["**failed**: `` ", "`Vec<u8>` *a* ##[error]b ``\n"]);
+        says(text(folder.path("summary.md")), &[" `` ", "`Vec<u8>` *a* ##[error]b ``\n"]);
         remove_kept(&bundles::<1>(&folder)[0].1);
     }
 }
@@ -137,7 +135,8 @@ fn a_test_that_exits_the_process_leaves_a_bundle() {
         let [(bundle, summary)] = bundles(&folder);
         ran.says(&[bundle.to_str().unwrap()]);
         assert_eq!(summary["nodes"][0]["state"], "running");
-        says(text(folder.path("summary.md")), &["**failed**", "called std::process::exit"]);
+        assert_eq!(summary["verdict"], "failed");
+        has_line(&text(folder.path("summary.md")), &["hanging::exits", "failed", "std::process::exit"]);
     }
 }
 

@@ -1,23 +1,27 @@
-//! Runs the suite `suite_groups` as a user does, and checks groups, hooks, rounds and verdicts. Golden files have its
-//! whole output, and then its trace: what happened in which order.
+//! Runs the suite `suite_groups` as a user does, and checks groups, hooks, rounds and verdicts. Golden files have the
+//! facts of its results, and then its trace: what happened in which order.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
+use crate::events::{JSON, assert_interrupted, assert_verdict, events, results, string};
+use crate::facts::Scenario;
 use crate::golden;
 use rustix::process::{Pid, Signal};
+use support::dumps::location_in;
+use support::runs::{ABANDONED_AFTER, has_line, lines_with, mentions};
 use support::suite::{executable, suite};
-use support::{DEADLINE, Folder, Ran, command, run, within, without_harness};
+use support::{DEADLINE, Folder, Ran, run, within, without_harness};
 
 fn groups(arguments: &[&str]) -> Command {
     suite("suite_groups", arguments)
 }
 
-/// Runs a scenario. Returns its output and its trace, without what differs from run to run.
+/// Runs a scenario. Returns its output and its facts.
 fn outcome(scenario: &str, arguments: &[&str]) -> (Ran, String) {
     let filter = format!("{scenario}::");
-    golden::outcome(&mut groups(&[&[&*filter], arguments].concat()))
+    Scenario::new("groups", scenario).run(&mut groups(&[&[&*filter], arguments].concat()))
 }
 
 /// Runs a scenario one test at a time, and compares all lines. Then runs it concurrently, with tests in any order.
@@ -44,17 +48,21 @@ fn missing_fixtures_are_reported_before_any_test_runs() {
     for arguments in [&["--list"][..], &[]] {
         let ran = run(&mut suite("suite_refused", arguments)).failed();
         for problem in [
-            "`wants_a_cluster` (tests/suites/refused.rs:9:10) takes `&suite_refused::Cluster`, but no `init` hook above it returns one",
-            "a group can have only one `#[init_per_group]`: remove the one at tests/suites/refused.rs:16:14 or at tests/suites/refused.rs:21:14",
-            "`#[end_per_group]` (tests/suites/refused.rs:27:18) is outside of any group: move it directly into a module with `#[peer_group]`",
-            "`weight` of the group at tests/suites/refused.rs:35:5 reserves capacity for the nodes that the hook \
+            "`wants_a_cluster` (refused.rs<async fn ^wants_a_cluster(_cluster: &Cluster) {}>) takes \
+             `&suite_refused::Cluster`, but no `init` hook above it returns one",
+            "a group can have only one `#[init_per_group]`: remove the one at \
+             refused.rs<async fn ^init_per_group() -> Cluster {> or at refused.rs<async fn ^second_one() {}>",
+            "`#[end_per_group]` (refused.rs<async fn ^stray() {}>) is outside of any group: \
+             move it directly into a module with `#[peer_group]`",
+            "`weight` of the group at refused.rs<mod ^without_init {> reserves capacity for the nodes that the hook \
              `#[init_per_group]` starts",
-            "`without_init::end_per_testcase` (tests/suites/refused.rs:39:14) takes `&TestStatus`: write `TestStatus`",
+            "`without_init::end_per_testcase` (refused.rs<async fn ^by_reference(_status: &peer::TestStatus) {}>) \
+             takes `&TestStatus`: write `TestStatus`",
             "is `shared`, so its nodes cannot join a test network",
             "runs in the process of a `shared` hook, so it cannot take `&suite_refused::Cluster`",
             "`peer::main!(weight = 3)` reserves capacity for the nodes that the hook `#[init_per_suite]` starts",
         ] {
-            ran.says(&[problem]);
+            support::says(golden::with_source(&ran.stderr), &[problem]);
         }
         assert_eq!(ran.stdout, "");
     }
@@ -116,7 +124,7 @@ fn fixtures_are_dropped_in_a_runtime_and_may_fail() {
 }
 
 #[test]
-fn each_verdict_has_its_words() {
+fn each_outcome_has_its_verdict() {
     compare("verdicts", false);
 }
 
@@ -157,6 +165,7 @@ fn control_characters_of_other_programs_are_escaped() {
         let plain = run(&mut groups(&[&["controls::"], shows].concat())).failed().text();
         assert!(plain.chars().all(is_shown), "{plain:?}");
         support::says(&plain, &["| ERROR no disk\n", r"| \u{1b}[?1049h\u{1b}[2J\u{1b}]0;mine\u{7}starts"]);
+        support::says(&plain, &[r"mine\u{7}no quorum", r"mine\u{7}no tun device here; but another one"]);
         let coloured = run(&mut groups(&[&["controls::", "--color=always"], shows].concat())).failed().text();
         assert!(coloured.contains(red) && !coloured.contains("\u{1b}[?") && !coloured.contains('\r'), "{coloured:?}");
     }
@@ -176,10 +185,10 @@ fn output_of_group_nodes_is_shown_at_once() {
 fn tests_continue_when_output_is_not_read() {
     let Started { child, trace, node } = started(&["unread::of_a_test", "--nocapture"]);
     let said = || trace.recv_timeout(DEADLINE).unwrap();
-    assert_eq!([said(), said()], ["printed", "timed out after 10s"]);
+    assert_eq!([said(), said()], ["Passed", "TimedOut(300ms)"]);
     let ran = output(child);
     ran.says(&["[peer] ", " lines were dropped here: standard output was read too slowly"]);
-    ran.says(&["test unread::of_a_test::prints ... FAILED (timed out after 10s)"]);
+    has_line(&ran.stdout, &["unread::of_a_test::hangs", "FAILED", "300ms"]);
     let shown = ran.stderr.lines().filter(|line| line.contains(" | 000")).count();
     assert!((1..20 << 6).contains(&shown), "{shown} lines");
     assert!(is_gone(node));
@@ -192,30 +201,33 @@ fn a_blocked_thread_is_abandoned_while_other_tests_continue() {
 
 #[test]
 fn a_blocked_thread_is_reported_with_its_hook() {
-    let executable = executable("suite_groups");
-    let (in_report, beside) = ("\n  its thread was still blocked after 1s and ", " was still blocked after 10s and ");
-    let of_a_test =
-        "\n  the thread of `abandoned::by_an_end_of_a_test::end_per_testcase` was still blocked after 1s and ";
-    let reported = [
-        ("by_an_init::", vec!["`abandoned::by_an_init::init_per_group` (", ") failed:\n", in_report]),
-        ("by_an_end::", vec!["`abandoned::by_an_end::end_per_group` (", ") failed:\n", in_report]),
-        (
-            "by_an_end_of_a_test::",
-            vec!["::passes ... FAILED (timed out after 300ms)\n", ") failed:\n  timed out after ", of_a_test],
-        ),
-        ("by_what_was_returned::", vec!["  the `Drop` of its fixture failed: timed out after ", in_report]),
-        ("by_what_a_hook_left::", vec!["[peer] `abandoned::by_what_a_hook_left::init_per_group`: its thread", beside]),
-        ("by_what_a_test_left", vec!["[peer] `abandoned::by_what_a_test_left`: its thread", beside, "1 passed"]),
-    ];
-    let runs = reported.map(|(scenario, reported)| {
-        let mut command = command(&executable);
-        command.arg(format!("abandoned::{scenario}")).env("RUST_BACKTRACE", "0");
-        (std::thread::spawn(move || run(&mut command)), reported)
-    });
-    for (ran, reported) in runs {
-        let ran = ran.join().unwrap();
-        ran.says(&reported);
-        assert_eq!(ran.text().matches(" was still blocked ").count(), 1, "{}", ran.text());
+    let start = |scenario: &str| {
+        let mut command = groups(&[&format!("abandoned::{scenario}"), JSON]);
+        std::thread::spawn(move || run(&mut command))
+    };
+    // A thread that is only left behind fails nothing, and gets a note.
+    let noted = [("by_what_a_hook_left::", "init_per_group"), ("by_what_a_test_left", "")]
+        .map(|(scenario, hook)| (start(scenario), format!("abandoned::{scenario}{hook}")));
+    let failed = [
+        ("by_an_init::", "init_per_group", None),
+        ("by_an_end::", "end_per_group", None),
+        ("by_an_end_of_a_test::", "passes", Some("abandoned::by_an_end_of_a_test::end_per_testcase")),
+        ("by_what_was_returned::", "init_per_group", None),
+    ]
+    .map(|(scenario, unit, hook)| (start(scenario), format!("abandoned::{scenario}{unit}"), hook));
+    for (run, name, hook) in failed {
+        let ran = run.join().unwrap().failed();
+        let result = assert_verdict(&ran, &name, "timed_out");
+        let report = string(&result["stdout"]);
+        assert!(result["abandoned"] == true && mentions(report, "300ms") && ran.stderr.is_empty(), "{}", ran.text());
+        assert_eq!(mentions(report, "`Drop`"), name.contains("by_what_was_returned"), "{report}");
+        let [line] = lines_with(report, &[ABANDONED_AFTER])[..] else { panic!("{report}") };
+        assert!(hook.map_or(!line.contains("abandoned::"), |hook| line.contains(hook)), "{report}");
+    }
+    for (run, name) in noted {
+        let ran = run.join().unwrap().passed();
+        has_line(&ran.stderr, &[&name, "10s"]);
+        assert_eq!((ran.stderr.lines().count(), results(&ran).len()), (1, 1), "{}", ran.text());
     }
 }
 
@@ -235,17 +247,16 @@ fn rounds_end_when_their_condition_is_met() {
 #[test]
 fn time_traps_are_the_nearest_ones() {
     compare("traps", false);
-    let longer =
-        run(groups(&["--exact", "traps::no_trap::of_the_test_counts_all_the_same"]).env("PEER_TIMETRAP_FACTOR", "3"));
-    longer.failed().says(&["FAILED (timed out after 1.2s)"]);
+    let test = "traps::no_trap::of_the_test_counts_all_the_same";
+    let longer = run(groups(&["--exact", test, JSON]).env("PEER_TIMETRAP_FACTOR", "3")).failed();
+    has_line(string(&assert_verdict(&longer, test, "timed_out")["cause"]), &["1.2s"]);
 }
 
 #[test]
 fn parallel_tests_overlap_and_later_tests_wait() {
     // Two tests wait for each other, so they pass only if they overlap.
-    let (ran, text) = outcome("parallel", &[]);
+    let (ran, happened) = golden::traced(&mut groups(&["parallel::"]));
     assert_eq!(ran.code, Some(0), "{}", ran.text());
-    let happened = text.split_once("== what happened\n").unwrap().1;
     assert_eq!(happened, "around_a_group: nested end_per_group\naround_a_group: after\n");
 }
 
@@ -291,25 +302,26 @@ fn is_gone(node: u32) -> bool {
 
 #[test]
 fn an_interrupt_stops_the_run_and_leaves_no_process() {
-    let Started { child, node, .. } = started(&["interrupted::awaits"]);
+    let Started { child, node, .. } = started(&["interrupted::awaits", JSON]);
     interrupt(&child);
     let ran = output(child);
     assert_eq!(ran.code, Some(101), "{}", ran.text());
-    ran.says(&["test interrupted::awaits ... FAILED (interrupted)"]);
-    ran.says(&["interrupted: the results so far", "test result: FAILED. 0 passed; 1 failed"]);
+    assert_verdict(&ran, "interrupted::awaits", "interrupted");
+    assert_interrupted(&ran, 1, 0);
     assert!(is_gone(node));
 }
 
 #[test]
 fn after_an_interrupt_ends_run_and_nothing_else_does() {
-    let Started { child, trace, node } = started(&["interrupted::in_a_group"]);
+    let Started { child, trace, node } = started(&["interrupted::in_a_group", JSON]);
     interrupt(&child);
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), format!("end_per_group {node}"));
     let ran = output(child);
-    ran.says(&["test interrupted::in_a_group::awaits_too ... FAILED (interrupted)"]);
+    assert_verdict(&ran, "interrupted::in_a_group::awaits_too", "interrupted");
     assert!(trace.try_recv().is_err() && is_gone(node));
 }
 
+/// This test also pins the wording of an interrupted run.
 #[test]
 fn after_an_interrupt_no_other_group_starts() {
     let Started { child, trace, node } = started(&["interrupted::before_"]);
@@ -317,6 +329,8 @@ fn after_an_interrupt_no_other_group_starts() {
     let ran = output(child);
     ran.says(&[
         "test interrupted::before_others::awaits_first ... FAILED (interrupted)",
+        "`interrupted::before_others::awaits_first` was interrupted",
+        "interrupted: stopping the running tests",
         "interrupted: the results so far; 2 tests had not started",
         "0 passed; 1 failed; 1 ignored",
     ]);
@@ -326,39 +340,37 @@ fn after_an_interrupt_no_other_group_starts() {
 
 #[test]
 fn tests_below_an_interrupted_init_do_not_start() {
-    let Started { child, node, .. } = started(&["interrupted::in_an_init"]);
+    let Started { child, node, .. } = started(&["interrupted::in_an_init", JSON]);
     interrupt(&child);
     let ran = output(child);
-    ran.says(&[
-        "test interrupted::in_an_init::init_per_group ... FAILED (interrupted)",
-        "interrupted: the results so far; 2 tests had not started",
-        "0 passed; 1 failed; 0 ignored",
-    ]);
+    assert_verdict(&ran, "interrupted::in_an_init::init_per_group", "interrupted");
+    assert_interrupted(&ran, 1, 2);
     assert!(is_gone(node));
 }
 
 #[test]
 fn after_an_interrupt_an_end_hook_has_a_short_limit() {
-    let Started { child, trace, node } = started(&["interrupted::its_end_hangs"]);
+    let Started { child, trace, node } = started(&["interrupted::its_end_hangs", JSON]);
     interrupt(&child);
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), "end_per_group");
     let ran = output(child);
-    ran.says(&[
-        "`interrupted::its_end_hangs::end_per_group` (tests/suites/groups/interrupted.rs:",
-        "s after the interrupt",
-        "0 passed; 2 failed",
-    ]);
+    let end = assert_verdict(&ran, "interrupted::its_end_hangs::end_per_group", "timed_out");
+    let location = location_in("groups/interrupted.rs", &["mod its_end_hangs", "fn end_per_group"]);
+    support::says(&end["cause"], &[&location, "s after the interrupt"]);
+    assert_interrupted(&ran, 2, 0);
     assert!(is_gone(node));
 }
 
 #[test]
 fn an_interrupt_does_not_wait_for_abandoned_threads() {
-    let Started { child, trace, node } = started(&["interrupted::given_up_before_it"]);
+    let Started { child, trace, node } = started(&["interrupted::given_up_before_it", JSON]);
     assert_eq!(trace.recv_timeout(DEADLINE).unwrap(), "end_per_testcase");
     interrupt(&child);
     let ran = output(child);
-    ran.says(&["blocks_its_thread_too ... FAILED (timed out after 300ms)", "  its thread was still blocked "]);
-    assert!(!ran.text().contains("still blocked 10s") && is_gone(node), "{}", ran.text());
+    let result = assert_verdict(&ran, "interrupted::given_up_before_it::blocks_its_thread_too", "timed_out");
+    has_line(string(&result["cause"]), &["300ms"]);
+    // A run that waits for a thread gives up after 10 s, and says so.
+    assert!(result["abandoned"] == true && !mentions(&ran.text(), "10s") && is_gone(node), "{}", ran.text());
 }
 
 #[test]
@@ -389,15 +401,12 @@ fn a_shuffled_order_is_the_same_for_the_same_seed() {
     assert_eq!(place(": e").abs_diff(place(": f")), 1, "{first}");
 }
 
-/// Runs shuffled tests with these arguments and `PEER_SEED`. Returns their trace, and the lines that name the seed.
-fn shuffled_lines(filter: &str, arguments: &[&str], seed: Option<&str>) -> (Vec<String>, String) {
+/// Runs shuffled tests with these arguments and `PEER_SEED`. Returns their trace, and the seed that the run reports.
+fn shuffled_lines(filter: &str, arguments: &[&str], seed: Option<&str>) -> (Vec<String>, Option<u64>) {
     let mut command = groups(&[&["--test-threads=1", filter], arguments].concat());
-    let (ran, text) = golden::outcome(seed.iter().fold(&mut command, |command, seed| command.env("PEER_SEED", seed)));
-    let (printed, happened) = text.split_once("== what happened\n").unwrap();
-    let name = |line: &str| line.rsplit_once("shuffles::").unwrap().1.to_owned();
-    let seeds: String = printed.lines().filter(|line| line.starts_with("shuffle seed")).collect();
-    ran.passed();
-    (happened.lines().map(name).collect(), seeds)
+    command.envs(seed.map(|seed| ("PEER_SEED", seed)));
+    let (happened, reported) = traced(command);
+    (happened.lines().map(|line| line.rsplit_once("shuffles::").unwrap().1.to_owned()).collect(), reported)
 }
 
 /// Returns the consecutive lines of a group, without its name.
@@ -409,8 +418,8 @@ fn together<'a>(lines: &'a [String], group: &str) -> Vec<&'a str> {
 
 #[test]
 fn each_round_has_an_order_of_its_own_and_a_nested_group_stays_together() {
-    let (lines, seeds) = shuffled_lines("shuffles::outer", &[], Some("7"));
-    assert_eq!(seeds, "shuffle seed 7: PEER_SEED=7 repeats this order");
+    let (lines, seed) = shuffled_lines("shuffles::outer", &[], Some("7"));
+    assert_eq!(seed, Some(7));
     assert_eq!(lines, shuffled_lines("shuffles::outer", &[], Some("7")).0);
     assert_ne!(lines, shuffled_lines("shuffles::outer", &[], Some("8")).0);
     // Each round has 4 tests, a group of 4 between its hooks, and a group of 6.
@@ -425,8 +434,8 @@ fn each_round_has_an_order_of_its_own_and_a_nested_group_stays_together() {
         assert_eq!(together(round, "outer::listed::"), ["init", "a", "b", "c", "d", "end"], "{round:?}");
         assert_eq!(sorted(together(round, "outer::mixed::")), "abcdef", "{round:?}");
     }
-    let (lines, seeds) = shuffled_lines("shuffles::outer", &["--shuffle=7"], Some("8"));
-    assert_eq!(seeds, "shuffle seed 7: PEER_SEED=7 repeats this order");
+    let (lines, seed) = shuffled_lines("shuffles::outer", &["--shuffle=7"], Some("8"));
+    assert_eq!(seed, Some(7));
     assert_eq!(lines, shuffled_lines("shuffles::outer", &["--shuffle=7"], None).0);
     // `--shuffle` keeps the order of a sequence that has no `shuffle` itself.
     assert!(lines.chunks(16).all(|round| together(round, "outer::listed::") == ["init", "a", "b", "c", "d", "end"]));
@@ -434,17 +443,16 @@ fn each_round_has_an_order_of_its_own_and_a_nested_group_stays_together() {
 
 #[test]
 fn a_group_uses_its_own_seed_unless_the_run_sets_one() {
-    let (own, said) = traced(groups(&["own_seed"]));
-    assert!(!said.contains("shuffle seed"), "{said}");
+    let (own, seed) = traced(groups(&["own_seed"]));
+    assert_eq!(seed, None);
     assert_eq!(own, traced(groups(&["own_seed"])).0);
     assert_eq!(own, shuffled("own_seed", 42, "PEER_SEED").0);
-    let (_, said) = shuffled("own_seed", 7, "--shuffle");
-    assert!(said.contains("shuffle seed 7: PEER_SEED=7 repeats this order"), "{said}");
+    assert_eq!(shuffled("own_seed", 7, "--shuffle").1, Some(7));
     assert!((1..10).any(|seed| shuffled("own_seed", seed, "PEER_SEED").0 != own));
 }
 
-/// Runs the tests of this name in the order of a seed, which `by` sets. Returns their trace and the standard output.
-fn shuffled(name: &str, seed: u32, by: &str) -> (String, String) {
+/// Runs the tests of this name in the order of a seed, which `by` sets. Returns their trace and the reported seed.
+fn shuffled(name: &str, seed: u32, by: &str) -> (String, Option<u64>) {
     if by == "--shuffle" {
         return traced(groups(&[name, &format!("--shuffle={seed}")]));
     }
@@ -453,11 +461,8 @@ fn shuffled(name: &str, seed: u32, by: &str) -> (String, String) {
     traced(groups)
 }
 
-/// Runs a suite. Returns its trace and its standard output.
-fn traced(mut suite: Command) -> (String, String) {
-    let folder = Folder::new();
-    let trace = folder.path("trace");
-    std::fs::write(&trace, "").unwrap();
-    let ran = run(suite.env("TRACE", &trace)).passed();
-    (std::fs::read_to_string(&trace).unwrap(), ran.stdout)
+/// Runs a suite. Returns its trace and the seed that it reports.
+fn traced(mut suite: Command) -> (String, Option<u64>) {
+    let (ran, trace) = golden::traced(suite.arg(JSON));
+    (trace, events(&ran.passed())[0]["shuffle_seed"].as_u64())
 }

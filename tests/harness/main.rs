@@ -2,11 +2,15 @@
 //!
 //! The suites are in `tests/suites/`, and their expected output is in `golden/`. `UPDATE_GOLDEN=1 cargo test --test harness`
 //! writes the golden files again; read every line of the difference.
+//!
+//! Only `wording.rs` pins the sentences of a report. Other tests check typed fields and the data of their suite.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "tests")]
 
 mod bundles;
 mod commands;
+mod events;
 mod evidence;
+mod facts;
 mod golden;
 mod groups;
 mod lanes;
@@ -17,3 +21,4 @@ mod runners;
 mod skips;
 mod slots;
 mod whole;
+mod wording;

@@ -5,9 +5,13 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::events::{events, string};
+use crate::facts::Scenario;
 use crate::golden;
+use peer::Reason;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::Value;
+use support::runs::{has_line, lines_with};
 use support::suite::{self, executable};
 use support::{Folder, Ran, command, run, says, within, without_harness};
 
@@ -18,11 +22,6 @@ fn suite() -> PathBuf {
 
 fn ran(arguments: &[&str]) -> Ran {
     run(command(suite()).args(arguments))
-}
-
-/// Parses the output: each line is an object.
-fn events(ran: &Ran) -> Vec<Value> {
-    ran.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect()
 }
 
 #[test]
@@ -41,29 +40,46 @@ fn json_has_a_line_for_every_event() {
     let failed = of("test", "failed")[0];
     assert_eq!(failed["name"], "cases::fails_by_assertion");
     assert!(failed["cause"].as_str().unwrap().contains("three are a quorum"));
-    assert_eq!(failed["nodes"][0]["state"], "down: stopped by its origin");
+    says(&failed["nodes"][0]["state"], &[&Reason::Stopped.to_string()]);
     assert_eq!(failed["output"][0]["text"], "hello from a node: about to fail");
     let ended = events.last().unwrap();
     assert_eq!((&ended["type"], &ended["event"]), (&Value::from("suite"), &Value::from("failed")));
     assert_eq!((&ended["passed"], &ended["failed"]), (&Value::from(1), &Value::from(1)));
 }
 
-/// Removes what differs from run to run: times, and the number of tests in other scenarios.
-fn stable(value: Value) -> Value {
+/// Removes times and the number of tests in other scenarios from the value of `field`, and reduces prose to its data.
+fn stable(scenario: &Scenario, field: &str, value: &Value) -> Value {
     match value {
         Value::Number(number) if number.is_f64() => "TIME".into(),
-        Value::String(text) => golden::plain(&text).trim_end().into(),
-        Value::Array(all) => all.into_iter().map(stable).collect(),
+        Value::String(text) => match field {
+            "cause" | "comments" | "stdout" | "text" => scenario.data(text, "").into(),
+            "rerun" => golden::without_runner(text).into(),
+            _ => golden::without_names(text).into(),
+        },
+        Value::Array(all) => all.iter().map(|value| stable(scenario, field, value)).collect(),
         Value::Object(fields) => {
-            let fields = fields.into_iter().filter(|(name, _)| name != "filtered_out");
-            let stable = |(name, value): (String, Value)| match value.as_str().filter(|_| name == "rerun") {
-                Some(command) => (name, golden::without_runner(command).into()),
-                None => (name, stable(value)),
-            };
-            fields.map(stable).collect()
+            let fields = fields.iter().filter(|(name, _)| *name != "filtered_out");
+            fields.map(|(name, value)| (name.clone(), stable(scenario, name, value))).collect()
         }
-        value => value,
+        value => value.clone(),
     }
+}
+
+/// Removes the times from a JUnit report, and reduces its prose to the data.
+fn stable_xml(scenario: &Scenario, xml: &str) -> String {
+    let element = |element: &str| {
+        let (tag, text) = element.split_once('>').unwrap();
+        let mut tag = golden::without_names(&golden::without_number(tag, "time=\"", "\""));
+        for attribute in ["failure message=\"", "Failure message=\"", ": comment\" value=\""] {
+            if let Some((before, rest)) = tag.split_once(attribute) {
+                let (prose, after) = rest.split_once('"').unwrap();
+                assert!(!prose.contains('\n') && !prose.contains("&#10;"), "{prose}");
+                tag = format!("{before}{attribute}{}\"{after}", scenario.data(prose, ""));
+            }
+        }
+        format!("<{tag}>{}", if text.trim().is_empty() { text.to_owned() } else { scenario.data(text, "") })
+    };
+    xml.split('<').skip(1).map(element).collect()
 }
 
 #[test]
@@ -72,15 +88,17 @@ fn each_verdict_is_in_the_reports_for_programs() {
     let report = folder.path("report.xml");
     let arguments = ["verdicts::", "--test-threads=1", "--shuffle=7", "--format=json", "--junit"];
     let ran = run(suite::suite("suite_groups", &arguments).arg(&report)).failed();
-    let events: String = events(&ran).into_iter().map(|event| format!("{:#}\n", stable(event))).collect();
+    let scenario = Scenario::new("groups", "verdicts");
+    let events: String = events(&ran).iter().map(|event| format!("{:#}\n", stable(&scenario, "", event))).collect();
     golden::assert_same(&events, "reports/json", &ran);
-    golden::assert_same(&golden::plain(&std::fs::read_to_string(&report).unwrap()), "reports/junit", &ran);
+    golden::assert_same(&stable_xml(&scenario, &std::fs::read_to_string(&report).unwrap()), "reports/junit", &ran);
 }
 
 #[test]
 fn times_and_colors_are_shown_when_they_are_asked_for() {
     let ran = ran(&["--exact", "cases::passes", "--report-time", "--color=always"]).passed();
-    ran.says(&["test cases::passes ... \u{1b}[32mok\u{1b}[0m <0."]);
+    let time = ran.stdout.lines().find_map(|line| line.strip_prefix("test cases::passes ... \u{1b}[32mok\u{1b}[0m <"));
+    assert!(time.and_then(|time| time.strip_suffix("s>")?.parse::<f64>().ok()).is_some(), "{}", ran.text());
 }
 
 #[test]
@@ -188,7 +206,7 @@ fn a_failed_hook_is_reported_with_its_directory() {
         let failed = events.iter().filter(is_it).find(|event| event["event"] == "failed").unwrap();
         assert_eq!(failed["directory"], directory, "{hook}");
         let line = format!("\nits directory: {directory}\n");
-        assert!(failed["stdout"].as_str().unwrap().contains(&line) && text.contains(&line), "{hook}: {text}");
+        assert!(string(&failed["stdout"]).contains(&line) && text.contains(&line), "{hook}: {text}");
         std::fs::remove_dir_all(directory).unwrap();
     }
     assert_eq!(reported.lines().nth(3), Some("none"));
@@ -213,7 +231,7 @@ fn several_filters_choose_and_unknown_flags_get_a_hint() {
     for (flag, hint) in [("--nocapure", "`--nocapture`"), ("--ensure-time", "PEER_TIMETRAP_FACTOR")] {
         let ran = ran(&[flag]);
         assert_eq!(ran.code, Some(2));
-        ran.says(&["unknown flag", hint]);
+        ran.says(&[flag, hint]);
     }
 }
 
@@ -249,9 +267,9 @@ fn after_an_exit_reports_contain_the_results_so_far() {
     let tests = ["crashing::fails", "crashing::exits_on_a_worker"];
     let arguments = ["--ignored", "--exact", "--test-threads=1", "--junit", report.to_str().unwrap()];
     let ran = run(&mut suite::suite("suite_hanging", &[&arguments[..], &tests].concat())).failed();
-    let why = "test `crashing::exits_on_a_worker` called std::process::exit and ended the run without a result for 1 of 2 tests";
-    says(&ran.stderr, &[&format!("[peer] {why}\n")]);
-    says(&ran.stdout, &["failures so far:", "---- crashing::fails ----", "three are a quorum"]);
+    let [line] = lines_with(&ran.stderr, &[tests[1], "std::process::exit"])[..] else { panic!("{}", ran.text()) };
+    let why = line.trim_start_matches("[peer] ");
+    says(&ran.stdout, &["crashing::fails", "three are a quorum"]);
     assert!(!ran.stdout.contains("test result"), "{}", ran.stdout);
     let text = std::fs::read_to_string(&report).unwrap();
     let case = "<testcase name=\"the run has not finished\" classname=\"suite_hanging\" time=\"0.000\">";
@@ -297,11 +315,11 @@ fn on_a_full_disk_the_previous_report_stays_complete() {
     let report = folder.path("report.xml");
     let arguments = ["--ignored", "--exact", "cases::fails_with_options", "--junit", report.to_str().unwrap()];
     let ran = ran_within("0", &arguments).failed();
-    ran.says(&[&format!("[peer] cannot write --junit {}: File too large", report.display())]);
+    has_line(&ran.stderr, &["--junit", report.to_str().unwrap(), "File too large"]);
     assert_eq!((&*ran.stdout, std::fs::read_dir(folder.path("")).unwrap().count()), ("", 0));
     let ran = ran_within("1", &arguments).failed();
-    ran.says(&[&format!("[peer] cannot write --junit {}: File too large", report.display())]);
-    assert!(std::fs::read_to_string(&report).unwrap().contains("<testcase name=\"the run has not finished\""));
+    has_line(&ran.stderr, &["--junit", report.to_str().unwrap(), "File too large"]);
+    says(std::fs::read_to_string(&report).unwrap(), &["type=\"not ended\"", "</testsuites>"]);
     assert_eq!(std::fs::read_dir(folder.path("")).unwrap().count(), 1);
 }
 
@@ -326,7 +344,7 @@ fn a_terminal_has_colors_and_a_progress_line_with_what_runs() {
 #[test]
 fn a_note_has_a_line_of_its_own_on_a_terminal() {
     let shown = on_a_terminal("--include-ignored --exact cases::has_a_directory", "PEER_KEEP_DIRS");
-    let (_, behind) = shown.split_once("directory: /").unwrap_or_else(|| panic!("{shown:?}"));
+    let (_, behind) = shown.split_once(" /").unwrap_or_else(|| panic!("{shown:?}"));
     let (directory, _) = behind.split_once("\r\n").unwrap();
     let directory = Path::new("/").join(directory);
     assert!(directory.is_dir(), "{shown:?}");

@@ -6,8 +6,14 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use peer::Reason;
+use serde_json::Value;
+use support::dumps::location_in;
+use support::runs::{ABANDONED_AFTER, has_line, lines_with};
 use support::suite::executable;
 use support::{Ran, command, run, says};
+
+use crate::events::{failure, list, string};
 
 /// The executable that runs under `peer::main!()`.
 fn suite() -> PathBuf {
@@ -36,8 +42,23 @@ fn case(name: &str) -> [Ran; 2] {
 
 /// Returns the file and line where the cases have this text.
 fn place(text: &str) -> String {
-    let line = include_str!("../suites/cases/cases.rs").lines().position(|line| line.contains(text)).unwrap();
-    format!("tests/suites/cases/cases.rs:{}:", line + 1)
+    location_in("cases/cases.rs", &[text])
+}
+
+/// Runs a failing case under both harnesses, and checks its verdict and the states of its nodes: `None` stands for a
+/// running node. The printed report must have the cause and the nodes of the summary. Returns both.
+fn reports(name: &str, verdict: &str, nodes: &[Option<Reason>]) -> [(Ran, Value); 2] {
+    [stock(), suite()].map(|exe| {
+        let (ran, summary) = failure(harness(exe, &["--ignored", "--exact", &format!("cases::{name}")]));
+        assert!(summary["verdict"] == verdict && list(&summary["nodes"]).len() == nodes.len(), "{summary:#}");
+        ran.says(&[string(&summary["cause"])]);
+        for (node, reason) in list(&summary["nodes"]).iter().zip(nodes) {
+            let state = reason.as_ref().map_or_else(|| "running".to_owned(), Reason::to_string);
+            says(&node["state"], &[&state]);
+            has_line(&ran.text(), &[string(&node["name"]), &state]);
+        }
+        (ran, summary)
+    })
 }
 
 const PASSING: [&str; 5] =
@@ -143,54 +164,51 @@ fn tests_run_beside_each_other_or_one_after_the_other() {
     }
     for ran in both(&["--ignored", "cases::meets", "--test-threads=1"]) {
         // The first test times out. The second one may pass, since the barrier still counts the first.
-        ran.failed().says(&["timed out after 3s"]);
+        has_line(&ran.failed().text(), &["cases::meets_one", "3s"]);
     }
 }
 
 #[test]
 fn a_failed_assertion_is_reported_with_its_line_and_all_nodes() {
-    for ran in case("fails_by_assertion") {
-        let ran = ran.failed();
-        let line = place("assert_eq!(nodes.len(), 3");
-        ran.says(&["panicked at", &line, "three are a quorum", "left: 2", "right: 3"]);
-        ran.says(&["peer test `cases::fails_by_assertion` panicked", "2 nodes:"]);
-        let report = ran.text();
-        let (_, nodes) = report.split_once("2 nodes:\n").unwrap();
-        let (nodes, output) = nodes.split_once("\noutput of all nodes:\n").unwrap();
+    for (ran, summary) in reports("fails_by_assertion", "failed", &[Some(Reason::Stopped), None]) {
+        let (line, report) = (place("assert_eq!(nodes.len(), 3"), ran.text());
+        says(&summary["location"], &[&line]);
+        says(&summary["cause"], &["cases::fails_by_assertion", &line, "three are a quorum", "left: 2", "right: 3"]);
         // Options with default values are not shown.
-        assert!(!nodes.contains("options:"), "{nodes}");
-        let (stopped, running) = nodes.split_at(nodes.match_indices("(os pid ").nth(1).unwrap().0);
-        says(stopped, &["-cases-fails_by_assertion-", "): down: stopped by its origin"]);
-        says(stopped, &["command line: /", "--peer-node=1:self"]);
+        assert!(summary["nodes"][0]["options"] == "{}" && !report.contains("{}"), "{report}");
         // The command line of a running node is not shown.
-        assert!(running.contains("): running") && !running.contains("command line"), "{running}");
-        says(output, &["s nodes[1] | hello from a node: about to fail"]);
+        let (stopped, running) = report.split_once(string(&summary["nodes"][1]["name"])).unwrap();
+        says(
+            stopped,
+            &["-cases-fails_by_assertion-", string(&summary["nodes"][0]["command_line"]), "--peer-node=1:self"],
+        );
+        assert!(!running.contains("--peer-node"), "{running}");
+        has_line(&report, &["nodes[1]", "hello from a node: about to fail"]);
     }
 }
 
 #[test]
 fn a_question_mark_is_reported_with_its_line() {
-    for ran in case("fails_at_question_mark") {
-        let at = format!("`cases::fails_at_question_mark` failed at {}", place("parse()?"));
-        ran.failed().says(&[
-            &at,
-            "invalid digit found in string",
-            "1 node:",
-            "| hello from a node: before the question mark",
-        ]);
+    for (ran, summary) in reports("fails_at_question_mark", "failed", &[None]) {
+        says(&summary["location"], &[&place("parse()?")]);
+        says(&summary["cause"], &[&place("parse()?"), "invalid digit found in string"]);
+        ran.says(&["| hello from a node: before the question mark"]);
     }
-    for ran in case("fails_in_a_call") {
-        let at = format!("`cases::fails_in_a_call` failed at {}", place("call(boom, ()).await?;"));
-        let panic = format!("panicked at {}", place("panic!(\"a remote panic\")"));
-        ran.failed().says(&[&at, "::boom` on node `", &panic, "a remote panic", "remote backtrace", "): running"]);
+    for (_, summary) in reports("fails_in_a_call", "failed", &[None]) {
+        let (call, panic) = (place("call(boom, ()).await?;"), place("panic!(\"a remote panic\")"));
+        says(&summary["location"], &[&call]);
+        // The last part is a frame of the remote backtrace.
+        says(
+            string(&summary["cause"]),
+            &[&call, "::boom`", "nodes[0]", &panic, "a remote panic", &format!("/{panic}")],
+        );
     }
 }
 
 #[test]
 fn the_options_of_a_node_are_reported_and_secrets_are_not() {
-    for ran in case("fails_with_options") {
-        let ran = ran.failed();
-        ran.says(&["as it has to", "2 nodes:", "args: [\"--shard\", \"a b\"]", "env: [SECRET]"]);
+    for (ran, _) in reports("fails_with_options", "failed", &[None, None]) {
+        ran.says(&["as it has to", "args: [\"--shard\", \"a b\"]", "env: [SECRET]"]);
         ran.says(&["connection: Tcp(0)", "frame_limit: 9999", "| hello from a node: tuned"]);
         assert!(!ran.text().contains("hidden"), "{}", ran.text());
     }
@@ -199,14 +217,14 @@ fn the_options_of_a_node_are_reported_and_secrets_are_not() {
 #[test]
 fn should_panic_works_with_and_without_a_message() {
     for ran in case("does_not_panic") {
-        ran.failed().says(&["did not panic as expected"]);
+        ran.failed().says(&["0 passed; 1 failed", &place("async fn does_not_panic")]);
     }
     for ran in case("panics_otherwise") {
-        ran.failed().says(&["panic did not contain expected string", "something else", "no quorum"]);
+        ran.failed().says(&["something else", "no quorum"]);
     }
     // A time-out is not the expected panic.
     for ran in case("takes_too_long_to_panic") {
-        ran.failed().says(&["timed out after 300ms"]);
+        has_line(&ran.failed().text(), &["cases::takes_too_long_to_panic", "300ms"]);
     }
 }
 
@@ -216,31 +234,24 @@ fn a_skip_is_no_failure_even_with_should_panic() {
     stock.says(&["cases::skips_itself - should panic ... ok", "1 passed; 0 failed"]);
     ours.says(&["ignored, there is no tun device here", "0 passed; 0 failed; 1 ignored"]);
     let shown = run(&mut harness(self::stock(), &["--ignored", "--show-output", "--exact", "cases::skips_itself"]));
-    shown.passed().says(&["skipped: there is no tun device here"]);
+    shown.passed().says(&["[peer] `cases::skips_itself` skipped: there is no tun device here\n"]);
 }
 
 #[test]
 fn a_timetrap_is_reported_with_the_nodes_as_they_were() {
-    for ran in case("takes_too_long") {
-        let at = format!("({}", place("async fn takes_too_long("));
-        ran.failed().says(&[
-            &at,
-            "timed out after 3s",
-            "1 node:",
-            "): running",
-            "| hello from a node: before the trap",
-        ]);
+    for (ran, summary) in reports("takes_too_long", "timed_out", &[None]) {
+        has_line(string(&summary["cause"]), &[&place("async fn takes_too_long("), "3s"]);
+        ran.says(&["| hello from a node: before the trap"]);
     }
 }
 
 #[test]
 fn a_lost_link_fails_the_test_with_a_report() {
-    for ran in case("is_taken_down_by_a_peer") {
-        let ran = ran.failed();
-        ran.says(&["failed because a node went down:", "): down: exit status 5", "peer_down: Crash"]);
-        ran.says(&["--peer-node=1:self --crashing", "args: [\"--crashing\"]", "| halting", "2 nodes:"]);
-        // The other node went down too, but that does not fail the test.
-        ran.says(&["): down: exit status 4"]);
+    // The other node went down too, but that does not fail the test.
+    let nodes = [Some(Reason::Exited(4)), Some(Reason::Exited(5))];
+    for (ran, summary) in reports("is_taken_down_by_a_peer", "failed", &nodes) {
+        says(&summary["cause"], &[") failed because a node went down:", &Reason::Exited(5).to_string()]);
+        ran.says(&["peer_down: Crash", "args: [\"--crashing\"]"]);
         // The report shows each fact about a node once.
         for (said, times) in [("--peer-node=1:self --crashing", 1), ("| halting", 2), ("peer_down: ", 1)] {
             assert_eq!(ran.text().matches(said).count(), times, "`{said}` in {}", ran.text());
@@ -258,9 +269,9 @@ fn a_blocked_thread_is_abandoned_and_cannot_use_nodes() {
     });
     for ran in runs {
         let ran = ran.join().unwrap().failed();
-        ran.says(&["1 passed; 1 failed", "timed out after 3s"]);
-        ran.says(&["its thread was still blocked after 1s and was abandoned"]);
-        ran.says(&["abandoned: true; true"]);
+        has_line(&ran.text(), &["cases::blocks_its_thread", "3s"]);
+        has_line(&ran.text(), &[ABANDONED_AFTER]);
+        ran.says(&["1 passed; 1 failed", "abandoned: true; true"]);
     }
 }
 
@@ -271,7 +282,9 @@ fn every_step_of_a_boot_is_shown_when_asked_for() {
             let arguments = ["--exact", &format!("cases::{name}"), "--nocapture"];
             let ran = run(harness(exe, &arguments).env("PEER_BOOT_DEBUG", "1")).passed();
             let mut rest = ran.stderr.as_str();
-            for step in [": spawned as os pid ", ": hello received", ": started", ": down: its test or group ended"] {
+            for step in
+                [": spawned as os pid ", ": hello received", ": started", &format!(": down: {}", Reason::ScopeEnded)]
+            {
                 let Some((line, after)) = rest.split_once(step) else { panic!("no `{step}` in {}", ran.text()) };
                 let (_, time) = line.rsplit_once("boot +").unwrap();
                 assert!(time.trim_end_matches("ms").parse::<f64>().is_ok(), "{time}");
@@ -315,20 +328,31 @@ fn rounds(name: &str) -> (Ran, Vec<u32>) {
 
 #[test]
 fn stock_libtest_runs_the_rounds_of_a_test() {
-    for (name, passes, all, parts) in [
-        ("until_any_fail", false, &[1, 2, 3][..], &["round 3 of 5", "that is enough"][..]),
+    // `failed` has the data of the line that numbers the round or the attempt.
+    // Libtest prints the messages about `should_panic`.
+    for (name, failed, all, parts) in [
+        ("until_any_fail", Some(["3", "5"]), &[1, 2, 3][..], &["that is enough"][..]),
         // A failed round fails the test, as under `peer::main!()`.
-        ("until_any_ok", false, &[1, 2], &["round 1 of 5", "too early"]),
-        ("until_all_ok", true, &[1], &[]),
-        ("fails_once", false, &[1, 2, 3], &["round 2 of 3", "the second one"]),
-        ("skips_once", true, &[1, 2, 3], &["skipped: not twice"]),
-        ("skips_behind_a_failure", false, &[1, 2], &["the first one", "skipped: not twice"]),
-        ("panics_each_time", true, &[1, 2, 3], &[]),
-        ("panics_but_once", false, &[1, 2, 3], &["did not panic as expected", "round 2 of 3"]),
-        ("panics_otherwise_once", false, &[1, 2, 3], &["panic did not contain expected string", "another panic"]),
+        ("until_any_ok", Some(["1", "5"]), &[1, 2], &["too early"]),
+        ("until_all_ok", None, &[1], &[]),
+        ("fails_once", Some(["2", "3"]), &[1, 2, 3], &["the second one"]),
+        ("skips_once", None, &[1, 2, 3], &["not twice"]),
+        ("skips_behind_a_failure", Some(["2", "not twice"]), &[1, 2], &["the first one"]),
+        ("panics_each_time", None, &[1, 2, 3], &[]),
+        ("panics_but_once", Some(["2", "3"]), &[1, 2, 3], &["did not panic as expected"]),
+        (
+            "panics_otherwise_once",
+            Some(["1", "3"]),
+            &[1, 2, 3],
+            &["panic did not contain expected string", "another panic"],
+        ),
     ] {
         let (ran, rounds) = rounds(name);
-        let ran = if passes { ran.passed() } else { ran.failed() };
+        let ran = if failed.is_none() { ran.passed() } else { ran.failed() };
+        let is_numbered = |data: [&str; 2]| {
+            lines_with(&ran.text(), &data).iter().any(|line| !line.contains(".rs:") && !line.starts_with("test result"))
+        };
+        assert!(failed.is_none_or(is_numbered), "{name}: {}", ran.text());
         assert_eq!(rounds, all, "{name}: {}", ran.text());
         ran.says(parts);
     }
@@ -357,25 +381,26 @@ fn a_group_with_rounds_needs_a_harness_even_in_a_process_of_its_own() {
 #[test]
 fn an_invalid_variable_is_refused() {
     for (name, value, valid) in [
-        ("PEER_JOBS", "many", "a whole number from 1 to 256 ("),
-        ("PEER_JOBS", "257", "a whole number from 1 to 256 ("),
+        ("PEER_JOBS", "many", "256"),
+        ("PEER_JOBS", "257", "256"),
         ("PEER_TIMETRAP_FACTOR", "0", "a number above 0"),
         ("PEER_KEEP_DIRS", "maybe", "1, true, yes or on"),
     ] {
-        let reported = format!("{name} is `{value}`; set it to {valid}");
+        let reported = format!("{name} is `{value}`; set it to ");
         let ran = run(harness(suite(), &["--exact", "cases::passes"]).env(name, value));
         assert_eq!((ran.code, &*ran.stdout), (Some(2), ""), "{}", ran.text());
-        ran.says(&[&reported, ", or unset it"]);
+        has_line(&ran.stderr, &[&reported, valid, ", or unset it"]);
         // Under the stock harness, the test that reads the variable fails, even with `should_panic`.
         for test in ["cases::passes", "cases::passes_by_any_panic"] {
             let ran = run(harness(stock(), &["--exact", test]).env(name, value)).failed();
-            ran.says(&[&reported, "0 passed; 1 failed"]);
+            has_line(&ran.text(), &[&reported, valid]);
+            ran.says(&["0 passed; 1 failed"]);
         }
     }
     for (name, value) in [("PEER_SEED", "x"), ("RUST_TEST_THREADS", "x")] {
         let ran = run(harness(suite(), &["--list"]).env(name, value));
         assert_eq!((ran.code, &*ran.stdout), (Some(2), ""), "{}", ran.text());
-        ran.says(&[&format!("{name} is `{value}`; set it to a whole number")]);
+        ran.says(&[&format!("{name} is `{value}`; set it to ")]);
     }
     // A flag replaces the variable, which is then not read.
     run(harness(suite(), &["--exact", "cases::passes", "--jobs=9"]).env("PEER_JOBS", "many"))

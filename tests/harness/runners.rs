@@ -3,8 +3,13 @@
 
 mod endings;
 
-use support::Folder;
-use support::runs::{interrupted, interrupted_twice, own, own_with, says_where_they_were, stock, stock_with};
+use support::dumps::location_in;
+use support::runs::{
+    has_line, interrupted, interrupted_twice, lines_with, own, own_with, says_where_they_were, stock, stock_with,
+};
+use support::{Folder, says};
+
+use crate::events::{JSON, assert_interrupted, assert_verdict, string};
 
 #[test]
 fn under_stock_libtest_other_tests_finish_and_a_hanging_test_is_named() {
@@ -20,7 +25,7 @@ fn under_peer_main_other_tests_finish_and_a_hanging_test_is_named() {
     let ran = own(&["hanging::passes", "with_a_limit"]).ended().failed();
     ran.says(&["test hanging::passes ... ok", "test hanging::passes_too ... ok"]);
     for test in ["awaits", "blocks"] {
-        ran.says(&[&format!("test hanging::with_a_limit::{test} ... FAILED (timed out after 3s)")]);
+        has_line(&ran.stdout, &[&format!("test hanging::with_a_limit::{test} ... FAILED"), "3s"]);
         ran.says(&[&format!("\n    hanging::with_a_limit::{test}\n")]);
     }
     ran.says(&["test result: FAILED. 2 passed; 2 failed; 0 ignored"]);
@@ -33,7 +38,7 @@ fn a_running_test_says_where_its_nodes_are_when_it_is_asked() {
         run.hangs(1);
         run.quit();
         run.says("[peer] hanging::without_one::awaits has been running for ");
-        run.says("::hanging::never_answers`, for ");
+        run.says("::hanging::never_answers`");
         run.says("threads that run none of your code: ");
         run.interrupt();
         run.ended();
@@ -49,43 +54,42 @@ fn an_interrupt_ends_stock_libtest_at_once() {
 
 #[test]
 fn an_interrupt_stops_peer_main_after_cargo_has_exited() {
-    let ran = interrupted(own(&["without_one"]), 2);
+    let ran = interrupted(own(&["without_one", JSON]), 2);
     assert_eq!(ran.code, None, "{}", ran.text());
-    for test in ["awaits", "blocks"] {
-        ran.says(&[&format!("test hanging::without_one::{test} ... FAILED (interrupted)")]);
-        ran.says(&[&format!("peer test `hanging::without_one::{test}` was interrupted")]);
-    }
-    ran.says(&["  in call:      `suite_hanging::hanging::never_answers`, for ", "its thread was still blocked "]);
-    ran.says(&["interrupted: stopping the running tests"]);
-    ran.says(&["interrupted: the results so far", "test result: FAILED. 0 passed; 2 failed"]);
+    let [awaits, blocks] =
+        ["awaits", "blocks"].map(|test| assert_verdict(&ran, &format!("hanging::without_one::{test}"), "interrupted"));
+    says(&awaits["nodes"][0]["calls"], &["suite_hanging::hanging::never_answers"]);
+    assert_eq!(blocks["abandoned"], true);
+    assert_interrupted(&ran, 2, 0);
 }
 
 #[test]
 fn an_interrupt_stops_peer_main_despite_blocked_threads() {
-    let ran = interrupted(own(&["ends_block"]), 1);
+    let ran = interrupted(own(&["ends_block", JSON]), 1);
     assert_eq!(ran.code, None, "{}", ran.text());
     for group in ["", "::two", "::two::three", "::two::three::four"] {
         let end = format!("hanging::ends_block{group}::end_per_group");
-        ran.says(&[&format!("test {end} ... FAILED (timed out after ")]);
-        ran.says(&[&format!("`{end}` (tests/suites/hanging/hanging.rs:")]);
+        let module = format!("mod {}", end.rsplit("::").nth(1).unwrap());
+        let location = location_in("hanging/hanging.rs", &[&module, "fn end_per_group"]);
+        has_line(string(&assert_verdict(&ran, &end, "timed_out")["cause"]), &[&end, &location]);
     }
-    let end = "`hanging::ends_block::two::three::four::end_per_testcase`";
-    ran.says(&[
-        &format!("{end} (tests/suites/hanging/hanging.rs:"),
-        &format!("the thread of {end} was still blocked "),
-    ]);
-    ran.says(&["interrupted: the results so far", "test result: FAILED. 0 passed; 5 failed"]);
+    let test = assert_verdict(&ran, "hanging::ends_block::two::three::four::blocks", "interrupted");
+    let (report, end) = (string(&test["stdout"]), "hanging::ends_block::two::three::four::end_per_testcase");
+    has_line(report, &[end, &location_in("hanging/hanging.rs", &["fn end_per_testcase"])]);
+    // One line is about the failure of the hook, and one about its thread.
+    assert!(test["abandoned"] == true && lines_with(report, &[end]).len() == 2, "{report}");
+    assert_interrupted(&ran, 5, 0);
 }
 
 #[test]
 fn an_interrupt_stops_peer_main_despite_long_shutdown_limits() {
-    let ran = interrupted(own(&["has_a_node_that_does_not_stop"]), 1);
-    ran.says(&["interrupted: the results so far", "test result: FAILED. 0 passed; 1 failed"]);
+    let ran = interrupted(own(&["has_a_node_that_does_not_stop", JSON]), 1);
+    assert_interrupted(&ran, 1, 0);
 }
 
 #[test]
 fn a_second_interrupt_kills_peer_main() {
-    let effect = "test hanging::without_one::awaits ... FAILED (interrupted)";
+    let effect = "test hanging::without_one::awaits ... FAILED";
     let ran = interrupted_twice(own(&["ends_block", "without_one::awaits"]), 2, effect);
     assert!(!ran.text().contains("test result"), "{}", ran.text());
 }

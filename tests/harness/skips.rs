@@ -15,7 +15,7 @@ fn a_skip_shows_its_reason_and_fails_on_request() {
         with("No").passed().says(&[why]);
         let failed = with("1").failed();
         failed.says(&[&format!("PEER_FAIL_ON_SKIP forbids this skip: {why}")]);
-        assert!(!failed.text().contains("had no effect"), "{}", failed.text());
+        assert!(!failed.text().contains("peer::skip("), "{}", failed.text());
     }
 }
 
@@ -25,7 +25,7 @@ fn skips_of_inits_and_ranks_fail_on_request() {
         run(&mut suite("suite_groups", &[filter, "--include-ignored"])).passed();
         run(suite("suite_groups", &[filter, "--include-ignored"]).env("PEER_FAIL_ON_SKIP", "1"))
             .failed()
-            .says(&["forbids this skip"]);
+            .says(&["PEER_FAIL_ON_SKIP"]);
     }
 }
 

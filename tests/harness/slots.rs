@@ -7,6 +7,8 @@ use support::budget::{BUDGET, RUNS, budgeted, fill_the_budget, holding, most_nod
 use support::suite::executable;
 use support::{Folder, command, run};
 
+use crate::events::{JSON, assert_verdict};
+
 #[test]
 fn four_executables_share_one_budget() {
     fill_the_budget(|| {
@@ -50,9 +52,10 @@ fn groups_that_exceed_the_budget_still_run() {
 #[test]
 fn an_interrupt_ends_the_wait_of_a_group_for_the_room_around_it() {
     let folder = Folder::new();
-    let mut command = holding("suite_weights", &["interrupted"]);
+    let mut command = holding("suite_weights", &["interrupted", JSON]);
     let ran = run(budgeted(command.env("INTERRUPT", "1"), &folder.path(""))).failed();
-    ran.says(&["interrupted::interrupts ... FAILED (interrupted)", "the end ran"]);
+    assert_verdict(&ran, "interrupted::interrupts", "interrupted");
+    ran.says(&["the end ran"]);
     assert!(!ran.text().contains("the init within ran"), "{}", ran.text());
 }
 

@@ -1,14 +1,21 @@
 //! Runs in which a test calls `exit`.
 
 use support::Ran;
-use support::runs::{own, stock};
+use support::runs::{has_line, own, start, stock};
+use support::suite::suite;
+
+/// Runs tests under `peer::main!()` without cargo, and waits until all their processes have ended.
+fn directly(arguments: &[&str]) -> Ran {
+    start(suite("suite_hanging", &[]), arguments, None).ended()
+}
 
 #[test]
 fn a_test_that_exits_the_process_fails() {
     let arguments = ["hanging::exits", "--ignored"];
-    for ran in [own(&arguments), stock(&arguments)] {
-        let ran = ran.ended().failed();
-        ran.says(&["test `hanging::exits` called std::process::exit and ended the run"]);
+    let [own, stock] = [own(&arguments), stock(&arguments)].map(|run| run.ended().failed());
+    has_line(&own.text(), &["hanging::exits", "std::process::exit"]);
+    stock.says(&["`hanging::exits` called std::process::exit and ended the run"]);
+    for ran in [own, stock] {
         assert!(!ran.text().contains("test result"), "{}", ran.text());
     }
 }
@@ -17,10 +24,11 @@ fn a_test_that_exits_the_process_fails() {
 fn crashing(tests: &[&str]) -> Ran {
     let names: Vec<String> = ["fails"].iter().chain(tests).map(|test| format!("crashing::{test}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let ran = own(&[&["--include-ignored", "--exact", "--test-threads=1"], &names[..]].concat()).ended();
+    let ran = directly(&[&["--include-ignored", "--exact", "--test-threads=1"], &names[..]].concat());
     assert!(!ran.text().contains("test result"), "{}", ran.text());
     // The report has the failures that a summary would list, each once.
-    ran.says(&["\nfailures so far:\n\n---- crashing::fails ----\npeer test `crashing::fails` panicked at "]);
+    ran.says(&["\nfailures so far:\n"]);
+    has_line(&ran.stdout, &["crashing::fails", "tests/suites/hanging/crashing.rs:"]);
     ran.says(&["three are a quorum", " | hello from a node\n"]);
     assert_eq!(ran.text().matches("three are a quorum").count(), 1, "{}", ran.text());
     ran
@@ -43,15 +51,12 @@ fn an_exit_is_reported_with_its_test_and_earlier_failures() {
 /// No report contains the panics of a process that aborts, so they are printed.
 #[test]
 fn the_panics_before_an_abort_are_printed() {
-    let ran = own(&["--ignored", "--exact", "crashing::panics_twice"]).ended();
+    let ran = directly(&["--ignored", "--exact", "crashing::panics_twice"]);
     ran.says(&["panicked at tests/suites/hanging/crashing.rs:", ":\nno quorum\n", ":\nthe log is open\n"]);
 }
 
 #[test]
 fn an_exit_names_every_test_that_may_have_called_it() {
-    let ran = own(&["--ignored", "crashing::beside"]).ended().failed();
-    ran.says(&[
-        "one of `crashing::beside::",
-        " called std::process::exit and ended the run without a result for 2 of 2 tests",
-    ]);
+    let ran = directly(&["--ignored", "crashing::beside"]).failed();
+    has_line(&ran.stderr, &["one of", "crashing::beside::waits", "crashing::beside::exits", "std::process::exit", "2"]);
 }

@@ -64,7 +64,7 @@ mod passing {
     #[peer_test(nodes = 1)]
     async fn its_own_nodes_have_other_barriers(cluster: &Cluster, nodes: Nodes) -> peer::Result {
         let error = cluster.0[0].barrier("own").await.unwrap_err();
-        assert!(error.to_string().contains("the origin takes no part in a barrier among nodes"), "{error}");
+        assert!(error.is_barrier() && error.to_string().contains(".among_nodes()"), "{error}");
         let call = tokio::spawn(nodes[0].call(meet, ("own".to_owned(), None)));
         peer::barrier("own").await?;
         call.await??.unwrap();

@@ -10,7 +10,7 @@ mod its_thread {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
-        trace(&format!("its_thread: end_per_testcase {status}"));
+        trace(&format!("its_thread: end_per_testcase {status:?}"));
     }
 
     #[end_per_group]

@@ -23,7 +23,7 @@ mod of_a_case {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) -> Result<(), String> {
-        trace(&format!("of_a_case: {status}"));
+        trace(&format!("of_a_case: {status:?}"));
         Err("the disk is not clean".to_owned())
     }
 
@@ -50,7 +50,7 @@ mod with_peers_alive {
     #[end_per_testcase]
     async fn end_per_testcase(last: &Last, status: peer::TestStatus) -> peer::Result {
         let node = last.0.lock().unwrap().take().unwrap();
-        trace(&format!("with_peers_alive: {status}: {}", node.call(alive, ()).await?));
+        trace(&format!("with_peers_alive: {status:?}: {}", node.call(alive, ()).await?));
         Ok(())
     }
 
@@ -85,7 +85,7 @@ mod after_a_timetrap {
     #[end_per_testcase]
     async fn end_per_testcase(last: &Last, status: peer::TestStatus) -> peer::Result {
         let node = last.0.lock().unwrap().take().unwrap();
-        trace(&format!("after_a_timetrap: {status}: {}", node.call(alive, ()).await?));
+        trace(&format!("after_a_timetrap: {status:?}: {}", node.call(alive, ()).await?));
         Ok(())
     }
 

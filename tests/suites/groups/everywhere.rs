@@ -253,14 +253,7 @@ mod hooks {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
-        let status = match status {
-            peer::TestStatus::Failed { reason, place: Some(place) } => {
-                let (_, reason) = reason.split_once("` ").unwrap();
-                format!("{reason}, in {}", place.split(':').next().unwrap())
-            }
-            other => other.to_string(),
-        };
-        trace(&format!("end in a node: {}: {status}", peer::node::is_node()));
+        trace(&format!("end in a node: {}: {status:?}", peer::node::is_node()));
     }
 
     #[peer_test(nodes = 2, everywhere)]

@@ -103,7 +103,7 @@ mod fails_for_one {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
-        trace(&format!("fails_for_one: end_per_testcase {status}"));
+        trace(&format!("fails_for_one: end_per_testcase {status:?}"));
     }
 
     #[peer_test]

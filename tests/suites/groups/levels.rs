@@ -25,7 +25,7 @@ macro_rules! levels {
 
             #[end_per_testcase]
             async fn end_per_testcase(status: peer::TestStatus) {
-                act(&format!("outer_end, {status}")).await;
+                act(&format!("outer_end, {status:?}")).await;
             }
 
             #[peer_group(sequence)]
@@ -39,7 +39,7 @@ macro_rules! levels {
 
                 #[end_per_testcase]
                 async fn end_per_testcase(status: peer::TestStatus) {
-                    act(&format!("inner_end, {status}")).await;
+                    act(&format!("inner_end, {status:?}")).await;
                 }
 
                 #[peer_test]

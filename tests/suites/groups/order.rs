@@ -30,7 +30,7 @@ mod outer {
 
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
-        trace(&format!("outer: end_per_testcase {status}"));
+        trace(&format!("outer: end_per_testcase {status:?}"));
     }
 
     #[peer_test]
@@ -59,7 +59,7 @@ mod outer {
 
         #[end_per_testcase]
         async fn end_per_testcase(status: peer::TestStatus) {
-            trace(&format!("inner: end_per_testcase {status}"));
+            trace(&format!("inner: end_per_testcase {status:?}"));
         }
 
         #[peer_test]

@@ -55,6 +55,17 @@ async fn take_a_while() {
     assert!(tokio::time::timeout(std::time::Duration::from_secs(2), never).await.is_err());
 }
 
+async fn take_an_hour() {
+    let never = std::future::pending::<()>();
+    assert!(tokio::time::timeout(std::time::Duration::from_secs(3600), never).await.is_err());
+}
+
+#[peer_test(timetrap = "500ms")]
+#[ignore = "run by tests/harness/wording.rs"]
+async fn in_a_helper() {
+    take_an_hour().await;
+}
+
 #[peer_group(sequence, timetrap = "3s")]
 mod one_clock {
     use super::*;
@@ -73,7 +84,7 @@ mod one_clock {
     #[end_per_testcase]
     async fn end_per_testcase(status: peer::TestStatus) {
         take_a_while().await;
-        trace(&format!("one_clock: {status}"));
+        trace(&format!("one_clock: {status:?}"));
     }
 
     /// The test has only the time that its init has left.

@@ -6,7 +6,8 @@ use peer::prelude::*;
 
 #[remote]
 fn leave_a_daemon_behind() {
-    let daemon = "setsid sleep 1000 </dev/null >/dev/null 2>&1 &";
+    // The report names the daemon's command, so this waits until it has executed `sleep`.
+    let daemon = "setsid sleep 1000 </dev/null >/dev/null 2>&1 & until grep -qa ^sleep /proc/$!/cmdline; do :; done";
     assert!(std::process::Command::new("sh").args(["-c", daemon]).status().unwrap().success());
 }
 

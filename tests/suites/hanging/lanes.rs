@@ -34,7 +34,7 @@ async fn prints_and_polls(cluster: Nodes) -> peer::Result {
     helper();
     cluster[1].kill().await?;
     cluster[1].restart().await?;
-    cluster[0].call(log, ("[peer] killed by `kill`".into(),)).await?;
+    cluster[0].call(log, (std::env::var("ECHO").unwrap_or_else(|_| "idle".into()),)).await?;
     cluster[1].call(log, ("2026-03-31T09:30:00.123456Z ERROR kv: no quorum".into(),)).await?;
     extra.call(log_at_stop, ()).await?;
     let mut applied = [0, 0, 0, 1, 2].into_iter();
@@ -44,7 +44,7 @@ async fn prints_and_polls(cluster: Nodes) -> peer::Result {
     })
     .await?;
     let error = cluster[1].call(leave, ()).await.unwrap_err();
-    assert!(error.to_string().contains(&format!("on node `{}` failed", cluster[1].node())));
+    assert!(error.to_string().contains(&cluster[1].node()));
     Err(error.into())
 }
 

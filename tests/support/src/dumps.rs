@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::process::Folder;
+use crate::process::{Folder, root};
 
 /// `tests/suites/hanging/evidence.rs` under both harnesses.
 pub const BOTH: [&str; 2] = ["suite_hanging", "suite_hanging_stock"];
@@ -40,8 +40,18 @@ pub fn text(file: impl AsRef<Path>) -> String {
 
 /// The location of the line of `evidence.rs` that contains `code`.
 pub fn location(code: &str) -> String {
-    let line = include_str!("../../suites/hanging/evidence.rs").lines().position(|line| line.contains(code)).unwrap();
-    format!("evidence.rs:{}:", line + 1)
+    location_in("hanging/evidence.rs", &[code]).replace("tests/suites/hanging/", "")
+}
+
+/// Returns `FILE:LINE:` for a file in `tests/suites`. Each part of `code` is searched after the one before it, and the last
+/// one selects the line.
+#[track_caller]
+pub fn location_in(file: &str, code: &[&str]) -> String {
+    let file = format!("tests/suites/{file}");
+    let source = text(root().join(&file));
+    let end = code.iter().try_fold(0, |from, part| Some(from + source[from..].find(part)? + part.len()));
+    let end = end.unwrap_or_else(|| panic!("{file} lacks {code:?}"));
+    format!("{file}:{}:", source[..end].lines().count())
 }
 
 /// Removes the directory that a failed test has kept.

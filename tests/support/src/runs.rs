@@ -8,11 +8,16 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::thread;
+use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
+use crate::dumps::location_in;
 use crate::process::{DEADLINE, Folder, Ran, ended, signal, within};
 use crate::suite::{cargo, executable};
+
+/// The longest wait for cargo, which itself waits while another build locks the target directory.
+const BUILD_LIMIT: Duration = Duration::from_secs(60 * 60);
 
 /// A run of a suite whose tests hang. All its processes have `mark` in their environment.
 pub struct Run {
@@ -27,6 +32,8 @@ pub struct Run {
 }
 
 /// Starts a runner with these tests. Runs with the same folder as `slots` share a budget of one node.
+///
+/// If cargo starts the runner, this returns after the build, so that no deadline includes it.
 pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     let folder = Folder::new();
     let trace = folder.fifo("trace");
@@ -37,7 +44,8 @@ pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     if let Some(folder) = slots {
         run.env("XDG_RUNTIME_DIR", folder).env("PEER_JOBS", "1");
     }
-    let mut child = run.spawn().unwrap();
+    let builds = run.get_args().any(|argument| argument == "--locked");
+    let mut child = run.env("CARGO_TERM_QUIET", "false").spawn().unwrap();
     let (say, begun) = channel();
     read(lines, move |line| say.send(line).is_ok());
     let (say, printed) = channel();
@@ -45,7 +53,9 @@ pub fn start(mut run: Command, tests: &[&str], slots: Option<&Path>) -> Run {
     read(child.stdout.take().unwrap(), move |line| say.send((false, line)).is_ok());
     read(child.stderr.take().unwrap(), move |line| say_error.send((true, line)).is_ok());
     let ran = Ran { code: None, stdout: String::new(), stderr: String::new() };
-    Run { child, begun, printed, ran, mark, _folder: folder }
+    let mut run = Run { child, begun, printed, ran, mark, _folder: folder };
+    while builds && !run.ran.stderr.contains("Finished") && run.hear_within(BUILD_LIMIT) {}
+    run
 }
 
 /// Reads lines on a thread of its own and passes them to `say`, until the input ends or `say` returns `false`.
@@ -70,9 +80,9 @@ pub fn own_with(slots: Option<&Path>, tests: &[&str]) -> Run {
 }
 
 fn below_cargo(suite: &str, tests: &[&str], slots: Option<&Path>) -> Run {
-    // Builds the suite first, so that no deadline includes the build.
+    // Builds all suites at once.
     executable(suite);
-    start(cargo(&["test", "--quiet"], &[suite]), &[&["--"], tests].concat(), slots)
+    start(cargo(&["test"], &[suite]), &[&["--"], tests].concat(), slots)
 }
 
 impl Run {
@@ -109,7 +119,11 @@ impl Run {
 
     /// Waits for the next line. Returns `false` if all processes that could print one have ended.
     pub fn hear(&mut self) -> bool {
-        let (is_error, line) = match self.printed.recv_timeout(DEADLINE) {
+        self.hear_within(DEADLINE)
+    }
+
+    fn hear_within(&mut self, limit: Duration) -> bool {
+        let (is_error, line) = match self.printed.recv_timeout(limit) {
             Ok(printed) => printed,
             Err(RecvTimeoutError::Disconnected) => return false,
             Err(RecvTimeoutError::Timeout) => panic!("the run has not finished:\n{}", self.ran.text()),
@@ -152,23 +166,39 @@ pub fn nothing_is_left(mark: &str) {
     }
 }
 
-/// Returns the text by which a report names the place of a test in `hanging.rs` and its time-out.
-pub fn place(module: &str, test: &str) -> String {
-    let text = include_str!("../../suites/hanging/hanging.rs");
-    let from = text.find(&format!("mod {module} {{")).unwrap();
-    let at = from + text[from..].find(&format!("async fn {test}(")).unwrap();
-    let line = text[..at].lines().count();
-    format!("(tests/suites/hanging/hanging.rs:{line}:14) timed out after 3s")
+/// Whether `text` contains `part`, other than within a longer word or number: `0.3s` does not mention `3s`.
+pub fn mentions(text: &str, part: &str) -> bool {
+    let is_of_word = |c: char| c.is_alphanumeric() || c == '_';
+    text.match_indices(part).any(|(at, _)| {
+        let begins_earlier = part.starts_with(is_of_word) && text[..at].ends_with(|c| is_of_word(c) || c == '.');
+        let ends_later = part.ends_with(is_of_word) && text[at + part.len()..].starts_with(is_of_word);
+        !begins_earlier && !ends_later
+    })
 }
 
-/// Checks that the report says where each hanging test was.
+/// The lines of `text` that mention all of `parts`, in any order.
+pub fn lines_with<'a>(text: &'a str, parts: &[&str]) -> Vec<&'a str> {
+    text.lines().filter(|line| parts.iter().all(|part| mentions(line, part))).collect()
+}
+
+/// Asserts that one line mentions all of `parts`. This finds a sentence by its data, whatever its wording is.
+#[track_caller]
+pub fn has_line(text: &str, parts: &[&str]) {
+    assert!(!lines_with(text, parts).is_empty(), "no line has {parts:?} in:\n{text}");
+}
+
+/// The time after which the harness abandons the blocked thread of a test, as reports show it.
+pub const ABANDONED_AFTER: &str = "1s";
+
+/// Checks that the report says where each hanging test was, and that it has abandoned a thread.
 pub fn says_where_they_were(ran: &Ran, suite: &str) {
+    let text = ran.text();
     for test in ["awaits", "blocks"] {
-        let place = place("with_a_limit", test);
-        ran.says(&[&format!("peer test `hanging::with_a_limit::{test}` {place}")]);
+        let line = location_in("hanging/hanging.rs", &["mod with_a_limit", &format!("async fn {test}(")]);
+        has_line(&text, &[&format!("hanging::with_a_limit::{test}"), &format!("{line}14"), "3s"]);
     }
-    ran.says(&[&format!("  in call:      `{suite}::hanging::never_answers`, for ")]);
-    ran.says(&["its thread was still blocked after 1s and was abandoned"]);
+    has_line(&text, &[&format!("{suite}::hanging::never_answers")]);
+    has_line(&text, &[ABANDONED_AFTER]);
 }
 
 /// Waits until this many tests hang, interrupts them, and waits for the end of the run.
