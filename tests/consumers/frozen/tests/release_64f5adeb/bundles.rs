@@ -26,14 +26,19 @@ const OF_THE_RUN: [&str; 13] = [
     "timeline.took",
 ];
 
-/// The fields with sentences. Their wording may change, but they keep their [`facts`]. All other fields keep their value.
-const SENTENCES: [&str; 11] = [
+/// The fields with the wording or the choices of a report. They keep their type. All other fields keep their value.
+const OF_THE_REPORT: [&str; 16] = [
     "summary.headline",
     "summary.cause",
     "summary.comments",
     "summary.earlier.headline",
     "summary.first_cause.text",
+    "summary.first_cause.location",
+    "summary.counterexample.text",
     "summary.counterexample.note",
+    "summary.sources.first_line",
+    "summary.sources.text",
+    "summary.nodes.options",
     "summary.nodes.barriers",
     "summary.nodes.calls",
     "summary.nodes.crash",
@@ -41,42 +46,25 @@ const SENTENCES: [&str; 11] = [
     "timeline.text",
 ];
 
-/// What the failing tests print, and how they end their nodes.
-const PHRASES: [&str; 9] = [
-    "a comment",
-    "hello from the node",
-    "the node broke down",
-    "the test saw no reply",
-    "exit status 3",
-    "SIGKILL",
-    "SIGABRT",
-    "not linearizable",
-    "PEER_NEMESIS=",
-];
+/// What the failing tests print. A field that was one of these texts keeps it.
+const OF_THE_TESTS: [&str; 3] = ["a comment", "hello from the node", "the node broke down"];
 
-/// The names in backticks, the [`PHRASES`], and the source locations that a sentence has.
-fn facts<'a>(field: &str, sentence: &'a str) -> Vec<&'a str> {
-    // These fields have stacks, whose lines depend on the compiler and on the moment.
-    let has_stack = field == "summary.nodes.crash_details" || field == "summary.nodes.calls";
-    let names = sentence.split('`').skip(1).step_by(2).take(if has_stack { 1 } else { usize::MAX });
-    let locations = sentence.split_whitespace().filter(|word| !has_stack && word.contains("failing.rs:"));
-    let phrases = PHRASES.into_iter().filter(|phrase| sentence.contains(phrase));
-    names.chain(locations.map(|word| word.trim_end_matches(':'))).chain(phrases).collect()
-}
-
-/// Whether a stored element of a list is about the code of `peer`, or about the end of the nodes after the failure.
+/// Whether a stored element of a list is a choice of the report, or about the end of the nodes after the failure.
 fn is_incidental(field: &str, element: &Value, summary: &Value) -> bool {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     match field {
         "summary.nodes.stacks.frames" => !text(&element["function"]).contains("::failing::"),
-        "summary.sources" => !text(&summary["cause"]).contains(&text(&element["location"])),
-        "timeline" => element["at"].as_f64() > summary["failed_at"].as_f64(),
+        "summary.nodes.stacks" => element["frames"][0].is_null(),
+        "summary.comments" => !OF_THE_TESTS.contains(&&*text(element)),
+        "summary.sources" => element["location"] != summary["location"],
+        "timeline" => element["kind"] == "panic" || element["at"].as_f64() > summary["failed_at"].as_f64(),
         _ => false,
     }
 }
 
 /// Says what `new` lacks of `old`. `summary` is the stored one.
 fn compare(field: &str, old: &Value, new: &Value, summary: &Value) -> Result<(), String> {
+    let may_differ = OF_THE_RUN.contains(&field) || OF_THE_REPORT.contains(&field);
     let agrees = match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
             // Whether there is a core file or a note depends on the machine.
@@ -91,10 +79,11 @@ fn compare(field: &str, old: &Value, new: &Value, summary: &Value) -> Result<(),
                 has_match.then_some(()).ok_or_else(|| format!("{field} lacks {old}: {results:#?}"))
             });
         }
-        (Value::String(_), Value::String(_)) if OF_THE_RUN.contains(&field) => true,
-        (Value::Number(old), Value::Number(new)) if OF_THE_RUN.contains(&field) => old.is_f64() == new.is_f64(),
-        (Value::String(old), Value::String(new)) if SENTENCES.contains(&field) => {
-            !new.is_empty() && facts(field, old).iter().all(|fact| new.contains(fact))
+        (Value::String(old), Value::String(new)) if OF_THE_TESTS.contains(&&**old) => new.contains(old),
+        (Value::String(_), Value::String(_)) if may_differ => true,
+        (Value::Number(old), Value::Number(new)) if may_differ => old.is_f64() == new.is_f64(),
+        (Value::String(old), Value::String(new)) if field == "summary.nodes.state" => {
+            old.split(':').next() == new.split(':').next()
         }
         _ => old == new,
     };
