@@ -3,6 +3,7 @@
 
 use std::io::{BufRead, Write};
 use std::sync::{Arc, LazyLock, RwLock, mpsc as std_mpsc};
+use std::task::{Context, Waker};
 use std::thread;
 
 use axum::extract::Path;
@@ -28,6 +29,7 @@ enum Protocol {
 static LEDGER: Mutex<u64> = Mutex::const_new(0);
 static BOOKS: std::sync::Mutex<u64> = std::sync::Mutex::new(0);
 static INDEX: RwLock<u64> = RwLock::new(0);
+static RENEWAL: Mutex<Option<tokio::task::JoinHandle<()>>> = Mutex::const_new(None);
 static POOL: Semaphore = Semaphore::const_new(2);
 static KEYS: LazyLock<watch::Sender<String>> = LazyLock::new(|| watch::Sender::new("colour".to_owned()));
 
@@ -40,9 +42,9 @@ fn address(node: usize, protocol: Protocol) -> std::net::SocketAddr {
 async fn main() -> Result {
     let own = |protocol| address(arguments()[0].into(), protocol);
     let (jobs, queued) = mpsc::channel(1);
-    tokio::spawn(async move { while jobs.send(()).await.is_ok() {} });
+    tokio::spawn(async move { while jobs.send(()).await.is_ok() {} }); // <- producer
     tokio::spawn(compact(queued));
-    tokio::spawn(renew_leases());
+    *RENEWAL.lock().await = Some(tokio::spawn(renew_leases(KEYS.subscribe())));
     let listener = std::net::TcpListener::bind(own(Protocol::Threads))?;
     thread::spawn(move || listener.incoming().flatten().for_each(|client| _ = thread::spawn(|| talk_blocking(client))));
     tokio::spawn(accept(TcpListener::bind(own(Protocol::Lines)).await?));
@@ -60,8 +62,7 @@ async fn compact(mut queued: mpsc::Receiver<()>) {
     }
 }
 
-async fn renew_leases() {
-    let mut keys = KEYS.subscribe();
+async fn renew_leases(mut keys: watch::Receiver<String>) {
     // With the bug, the task ends and says nothing.
     while keys.changed().await.is_ok() && !bug("vanished_task") {}
 }
@@ -71,13 +72,12 @@ async fn run(request: &str, protocol: Protocol) -> Result {
         ("transfer", route) => transfer(route, protocol).await?,
         ("forward", route) => ask(route, "watch", protocol).await?,
         ("watch", _) => drop(KEYS.subscribe().wait_for(|key| key == "color").await), // <- long_poll
-        ("put", _) => KEYS.send_modify(|_| {}),
+        ("put", _) => put().await?,
         ("report", _) => report().await?,
         ("reserve", route) => reserve(route.to_owned()).await?,
         ("index", _) => index(mpsc::channel(2)).await?,
         ("audit", _) => audit().await,
-        ("replicate", _) => drop(tokio::spawn(async { replicate() }).await),
-        ("catch_up", _) => drop(tokio::spawn(catch_up())),
+        ("catch_up", _) => start_catching_up(),
         ("checksum", _) => drop(thread::spawn(checksum)),
         _ => return Err("no such operation".into()),
     }
@@ -104,6 +104,15 @@ async fn ask(route: &str, operation: &str, protocol: Protocol) -> Result {
             next.write_all(format!("{request}\n").as_bytes()).await?;
             next.read_line(&mut String::new()).await?;
         }
+    }
+    Ok(())
+}
+
+/// With the bug, it answers only when the renewal has ended.
+async fn put() -> Result {
+    KEYS.send_modify(|_| {});
+    if let Some(renewal) = RENEWAL.lock().await.take_if(|_| bug("vanished_task")) {
+        renewal.await?;
     }
     Ok(())
 }
@@ -170,8 +179,12 @@ async fn audit() {
     assert_eq!(*LEDGER.lock().await, before); // <- audits_again
 }
 
-fn replicate() {
-    assert!(!bug("follower_panics"), "the log has a gap"); // <- follower_panics
+/// Spawns a task that is in its loop already, so that no sample finds it before that.
+fn start_catching_up() {
+    let mut task = Box::pin(catch_up());
+    if task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending() {
+        tokio::spawn(task);
+    }
 }
 
 #[rustfmt::skip]

@@ -41,7 +41,6 @@ async fn talk(client: TcpStream, member: Member) -> io::Result<()> {
             "backup" => back_up(&member).await,
             "forward" => forward(writer.local_addr()?).await?,
             "confirm" => confirm(&member).await,
-            "metrics" => drop(tokio::spawn(async { panic!("no metrics") }).await),
             _ => return Err(io::ErrorKind::InvalidInput.into()),
         }
         writer.write_all(b"ok\n").await?;

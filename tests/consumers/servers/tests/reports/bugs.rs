@@ -1,13 +1,13 @@
-//! Planted bugs. The first block of each report must name the node, the cause and the line: it `blames` them if
-//! there is a proof, and otherwise `follows` the request to them.
+//! Planted bugs, one for each kind of evidence and each library. The first finding must have the node and the line.
 
 use peer::prelude::*;
+use peer_base::diag::hang::WaitKind;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::Report;
+use crate::report::{Head, Report, waits};
 
 macro_rules! bugs {
-    ($($bug:ident: $server:ident $operation:literal => $verb:ident $cause:literal;)*) => {$(
+    ($($bug:ident: $server:ident $operation:literal => $head:ident $(, $part:expr)?;)*) => {$(
         mod $bug {
             use super::*;
 
@@ -21,35 +21,37 @@ macro_rules! bugs {
 
             #[test]
             fn is_found() {
-                Report::of(module_path!()).$verb($cause, stringify!($bug));
+                let report = Report::of(module_path!());
+                report.begins_with(Head::$head, stringify!($bug));
+                $(report.names($part);)?
             }
         }
     )*};
 }
 
 bugs! {
-    lock_order: Shop "order" => blames "has a deadlock";
-    full_channel: Shop "newsletter" => follows "full channel";
-    forgotten_notify: Shop "reserve" => follows "`Notified`";
-    busy_loop: Shop "pages" => blames "spins";
-    logged_panic: Shop "price" => blames "attempt to divide by zero";
-    read_then_write: Queue "reload" => blames "has a deadlock";
-    leaked_permit: Queue "query" => follows "waits for a semaphore";
-    actor_asks_itself: Queue "schedule" => blames "has a deadlock";
-    panic_in_std: Queue "lease" => blames "overflow when adding duration";
-    blocking_call: Queue "export" => blames "blocks its async runtime";
-    abort_after_panic: Queue "checksum" => blames "SIGABRT";
-    std_mutex_across_await: Store "session" => blames "the lock is held by a task";
-    thread_deadlock: Store "compact" => blames "has a deadlock";
-    lost_reply: Store "sync" => follows "`select!`";
-    closed_channel_spin: Store "drain" => blames "spins";
-    panic_in_connection: Store "backup" => blames "the key is stored";
-    missed_condvar: Shop "invoice" => follows "`Condvar::wait`";
-    endless_recursion: Shop "category" => blames "overflow";
-    middleware_holds_lock: Shop "basket" => blames "has a deadlock";
-    channel_cycle: Queue "batch" => blames "has a deadlock";
-    stuck_child: Queue "fan_out" => follows "wait_for";
-    poisoned_lock: Queue "count" => blames "index out of bounds";
-    missing_flush: Store "forward" => follows "`ReadLine`";
-    endless_retry: Store "confirm" => follows "`Sleep`";
+    lock_order: Shop "order" => Deadlock;
+    full_channel: Shop "newsletter" => Request, waits(WaitKind::FullChannel);
+    forgotten_notify: Shop "reserve" => Request, "`Notified`";
+    busy_loop: Shop "pages" => Spin;
+    logged_panic: Shop "price" => Event, "attempt to divide by zero";
+    read_then_write: Queue "reload" => Deadlock;
+    leaked_permit: Queue "query" => Request, waits(WaitKind::Permit);
+    actor_asks_itself: Queue "schedule" => Deadlock;
+    panic_in_std: Queue "lease" => Event, "overflow when adding duration";
+    blocking_call: Queue "export" => BlockedRuntime;
+    abort_after_panic: Queue "checksum" => Event, "SIGABRT";
+    std_mutex_across_await: Store "session" => BlockedRuntime, "`Mutex::lock`";
+    thread_deadlock: Store "compact" => Deadlock;
+    lost_reply: Store "sync" => Request, "`select!`";
+    closed_channel_spin: Store "drain" => Spin;
+    panic_in_connection: Store "backup" => Event, "the key is stored";
+    missed_condvar: Shop "invoice" => Request, "`Condvar::wait`";
+    endless_recursion: Shop "category" => Event, "overflow";
+    middleware_holds_lock: Shop "basket" => Deadlock;
+    channel_cycle: Queue "batch" => Deadlock;
+    stuck_child: Queue "fan_out" => Request, "wait_for";
+    poisoned_lock: Queue "count" => Event, "index out of bounds";
+    missing_flush: Store "forward" => Request, "`ReadLine`";
+    endless_retry: Store "confirm" => Request, "`Sleep`";
 }

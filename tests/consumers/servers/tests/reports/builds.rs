@@ -6,7 +6,7 @@ use std::process::Command;
 
 use peer::prelude::*;
 
-use crate::report::Report;
+use crate::report::{Head, Report};
 
 #[peer_test]
 #[ignore = "fails; run by `reports_hold_in_other_builds`"]
@@ -30,6 +30,13 @@ fn built(flags: &str) -> impl Fn(&str, &str) -> Report {
     }
 }
 
+#[track_caller]
+fn has_cycle(report: &Report, members: usize, kind: &str, mark: &str) {
+    report.begins_with(Head::Deadlock, mark);
+    assert_eq!(report.sites().len(), members);
+    assert_eq!(report.stack(1, mark)["kind"], kind);
+}
+
 /// All builds write the same file, so they are one test.
 #[test]
 fn reports_hold_in_other_builds() {
@@ -42,21 +49,24 @@ fn reports_hold_in_other_builds() {
             "=/bank"
         ),
     ] {
-        built(flags)("tasks", "0").blames("has a deadlock: its tasks", "transfer");
+        has_cycle(&built(flags)("tasks", "0"), 2, "task", "transfer");
     }
 
     let report = built("-Cdebuginfo=line-tables-only");
-    report("threads", "0").blames("has a deadlock: its threads", "book");
+    has_cycle(&report("threads", "0"), 2, "thread", "book");
     report("tasks", "0").says("async tasks are missing: build the program with `debug = true`");
 
     let names = built("-Cstrip=debuginfo")("threads", "0");
-    names.says("its threads wait for each other\n  a thread waits for a lock, at `bank::book` in `Mutex::lock`");
+    assert_eq!(names.head(), Head::Deadlock);
+    ["`bank::book`", "`Mutex::lock`"].into_iter().for_each(|function| names.names(function));
     names.says("source lines are missing");
     built("-Cstrip=symbols")("threads", "0").says("`strip = false`");
 
     let report = built("");
-    report("main", "0").blames("has a deadlock: a task waits for itself", "journal");
+    has_cycle(&report("main", "0"), 1, "task", "journal");
     report("many", "0").says("the list of tasks is cut short");
-    report("panic", "1").blames("overflow when adding duration", "overflow");
-    report("panic", "0").says("help: set `RUST_BACKTRACE=1`");
+    let panicked = report("panic", "1");
+    panicked.begins_with(Head::Event, "overflow");
+    panicked.names("overflow when adding duration");
+    report("panic", "0").names("RUST_BACKTRACE");
 }

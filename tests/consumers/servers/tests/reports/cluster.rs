@@ -1,10 +1,11 @@
 //! Three nodes that all run the same code, and call each other. All have long polls and slow background work.
 
 use peer::prelude::*;
+use peer_base::diag::hang::{Activity, WaitKind};
 use servers::DEPOT_PORTS;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::{Report, case};
+use crate::report::{Head, Report, case, waits};
 
 /// The protocols, in the order of the ports of a node.
 const HTTP: usize = 0;
@@ -50,13 +51,11 @@ async fn hangs(bug: &str, protocol: usize, request: &str) -> peer::Result {
 macro_rules! rings {
     ($($name:ident: $protocol:ident $route:literal => $nodes:literal, $asks:literal, $takes:literal;)*) => {$(
         case!($name, hangs("holds_ledger", $protocol, $route), |report: Report| {
-            report.blames("has a deadlock with", $takes);
-            let members: Vec<&str> = report.proof().split("\n  a ").skip(1).collect();
+            report.begins_with(Head::Deadlock, $takes);
+            let members: Vec<&str> = report.sites().iter().map(|[node, _]| *node).collect();
             assert_eq!(members.len(), $nodes + 1);
-            for node in [2, 1, 3].into_iter().take($nodes) {
-                let is_it = |member: &&&str| member.split('`').nth(1).unwrap().contains(&format!("-{node}-"));
-                assert!(members.iter().filter(is_it).any(|member| Report::has_line(member, $asks)), "node {node}");
-            }
+            assert!((0..$nodes).all(|node| members.contains(&report.node(node))));
+            assert_eq!(report.finding().lines().filter(|line| Report::has_line(line, $asks)).count(), $nodes);
         });
     )*};
 }
@@ -81,29 +80,29 @@ async fn without_the_bug_all_rings_pass() -> peer::Result {
     Ok(())
 }
 
-case!(a_long_poll_is_no_cause, hangs("", HTTP, "watch"), |report: Report| {
-    report.follows("wait_for", "long_poll");
-    assert!(report.first_block().contains("\nthe cause is unknown"));
+case!(a_wait_is_followed_to_another_node, hangs("", HTTP, "forward-0"), |report: Report| {
+    assert_eq!((report.head(), report.sites().last().unwrap()[0]), (Head::Request, report.node(1)));
+    assert!(report.has_site(0, "long_poll"));
+    report.names("wait_for");
 });
 
-case!(a_wait_is_followed_to_another_node, hangs("", HTTP, "forward-0"), |report: Report| {
-    report.follows("the connection leads to a task of", "long_poll");
-    assert!(report.path().split("leads to").nth(1).unwrap().split('`').nth(1).unwrap().contains("-1-"));
-});
+/// Asserts that the task at the marked line is in no cycle: another finding would show that line again.
+fn only_waits(report: &Report, kind: WaitKind, mark: &str) {
+    report.follows(waits(kind), mark);
+    assert!(!Report::has_line(&report.first_block()[report.finding().len()..], mark) && !report.comments_on(mark));
+}
 
 case!(a_dropped_guard_holds_nothing, hangs("", LINES, "audit"), |report: Report| {
-    report.follows("waits for a lock", "audits_again");
-    assert!(!report.0.contains("deadlock"));
+    only_waits(&report, WaitKind::Lock, "audits_again");
 });
 
 case!(actors_ask_each_other, hangs("", LINES, "reserve-01"), |report: Report| {
-    report.blames("has a deadlock with", "asks_clerk");
-    report.blames("has a deadlock with", "clerk_asks_next");
+    report.begins_with(Head::Deadlock, "asks_clerk");
+    assert!(report.has_site(0, "asks_clerk") && Report::has_line(report.finding(), "clerk_asks_next"));
 });
 
 case!(a_receiver_that_was_moved_has_no_messages, hangs("", LINES, "index"), |report: Report| {
-    report.follows("waits for a reply", "asks_pool");
-    assert!(!report.0.contains("deadlock"));
+    only_waits(&report, WaitKind::Reply, "asks_pool");
 });
 
 async fn polls_beside_a_subscription() -> peer::Result {
@@ -112,20 +111,7 @@ async fn polls_beside_a_subscription() -> peer::Result {
 }
 
 case!(a_subscription_is_no_path_of_eventually, polls_beside_a_subscription(), |report: Report| {
-    assert!(!report.first_block().contains("a request to"));
-    report.says("perhaps unrelated: a request to");
-});
-
-async fn polls_after_panics() -> peer::Result {
-    let depot = Depot::start("follower_panics").await?;
-    depot.ask(1, HTTP, "replicate", PATIENT).await?;
-    depot.ask(2, HTTP, "replicate", PATIENT).await?;
-    depot.ask(2, HTTP, "watch", Duration::from_secs(3)).await
-}
-
-case!(a_panic_outranks_a_long_poll_and_is_counted, polls_after_panics(), |report: Report| {
-    report.blames("the log has a gap", "follower_panics");
-    assert!(report.proof().contains("and 1 more node"));
+    assert!(matches!(report.head(), Head::Unknown | Head::Nothing) && report.comments_on("long_poll"));
 });
 
 async fn three_reports() -> peer::Result {
@@ -135,21 +121,25 @@ async fn three_reports() -> peer::Result {
 }
 
 case!(a_pool_deadlocks_after_some_work, three_reports(), |report: Report| {
-    report.blames("the tasks that hold the permits", "second_permit");
-    report.says("s before the failure");
+    report.begins_with(Head::Deadlock, "second_permit");
+    report.names(waits(WaitKind::Permit));
+    assert_eq!((report.sites().len(), report.durations()), (1, 1), "one member, and the age of the cycle");
 });
 
 case!(a_second_read_waits_for_the_first, hangs("", THREADS, "lookup-"), |report: Report| {
-    report.blames("a thread waits for itself", "second_read");
-    let (cycle, waiters) = report.proof().split_once("also waits").unwrap();
-    for innocent in ["queued_writer", "metrics"] {
-        assert!(!Report::has_line(cycle, innocent) && Report::has_line(waiters, innocent), "{innocent}");
+    report.begins_with(Head::Deadlock, "second_read");
+    assert!(report.sites().len() == 1 && report.has_site(1, "second_read"));
+    assert_eq!(report.stack(1, "second_read")["kind"], "thread");
+    for waiter in ["queued_writer", "metrics"] {
+        assert!(Report::has_line(report.finding(), waiter), "{waiter}");
     }
 });
 
 case!(a_thread_is_joined_before_its_channel_is_read, hangs("", THREADS, "flush-"), |report: Report| {
-    report.blames("its threads wait for each other", "hands_over");
-    report.blames("its threads wait for each other", "joins_flusher");
+    for member in ["hands_over", "joins_flusher"] {
+        report.begins_with(Head::Deadlock, member);
+        assert_eq!(report.stack(1, member)["kind"], "thread");
+    }
 });
 
 async fn time_out_beside_slow_work() -> peer::Result {
@@ -159,27 +149,26 @@ async fn time_out_beside_slow_work() -> peer::Result {
 }
 
 case!(slow_work_is_no_cause, time_out_beside_slow_work(), |report: Report| {
-    assert!(report.first_block().starts_with("the cause is unknown; candidates:"));
-    assert!(report.first_block().contains("and 2 more nodes") && !report.0.contains("spins"));
+    assert!(report.head() == Head::Unknown && !report.suspects(Activity::Spins));
+    assert!(Report::has_line(report.first_block(), "producer"));
+    for node in 0..3 {
+        assert_eq!(report.stack(node, "producer")["evidence"][0], waits(WaitKind::FullChannel));
+    }
 });
 
 /// Fails without a word about a time-out.
-async fn does_not_catch_up(bug: &str, request: &str, delay: u64) -> peer::Result {
-    Depot::start(bug).await?.ask(1, HTTP, request, PATIENT).await?;
-    servers::work(delay).await;
+async fn does_not_catch_up(bug: &str, request: &str) -> peer::Result {
+    let depot = Depot::start(bug).await?;
+    depot.ask(1, HTTP, request, PATIENT).await?;
     panic!("the follower did not catch up")
 }
 
-case!(a_spin_heads_any_failure, does_not_catch_up("follower_spins", "catch_up", 300), |report: Report| {
-    report.blames("spins", "follower_spins");
+case!(a_yielding_spin_is_found_in_any_failure, does_not_catch_up("follower_spins", "catch_up"), |report: Report| {
+    report.begins_with(Head::Spin, "follower_spins");
 });
 
-case!(an_old_panic_heads_any_failure, does_not_catch_up("follower_panics", "replicate", 2000), |report: Report| {
-    report.blames("the log has a gap", "follower_panics");
-});
-
-case!(a_task_has_disappeared, does_not_catch_up("vanished_task", "put", 300), |report: Report| {
-    let (unknown, fact) = report.first_block().split_once('\n').unwrap();
-    assert_eq!(unknown, "the cause is unknown; facts about the nodes:");
-    assert!(fact.split('`').nth(1).unwrap().contains("-2-") && fact.contains("lacks a task in `renew_leases`"));
+case!(a_task_has_disappeared, does_not_catch_up("vanished_task", "put"), |report: Report| {
+    assert_eq!(report.head(), Head::Unknown);
+    let fact = report.first_block().lines().find(|line| line.contains("`renew_leases`")).unwrap();
+    assert_eq!(fact.split('`').nth(1), Some(report.node(1)));
 });

@@ -6,11 +6,12 @@ use std::process::Command;
 use std::time::Instant;
 
 use peer::prelude::*;
+use peer_base::diag::hang::WaitKind;
 use servers::queue_client::QueueClient;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::clients::Server;
-use crate::report::Report;
+use crate::report::{Report, waits};
 
 /// The heap of each server in MiB, unless the variable `HEAP` is set.
 const HEAP: u64 = 56;
@@ -185,7 +186,7 @@ async fn nothing_is_copied_near_a_memory_limit() {
 }
 
 macro_rules! hangs_after_answers {
-    ($($bug:ident: $server:ident $answered:literal $hanging:literal => $cause:literal;)*) => {$(
+    ($($bug:ident: $server:ident $answered:literal $hanging:literal => $cause:expr;)*) => {$(
         mod $bug {
             use super::*;
 
@@ -212,5 +213,5 @@ macro_rules! hangs_after_answers {
 
 hangs_after_answers! {
     forgotten_notify: Shop "price" "reserve" => "`Notified`";
-    leaked_permit: Queue "lease" "query" => "waits for a semaphore";
+    leaked_permit: Queue "lease" "query" => waits(WaitKind::Permit);
 }

@@ -1,9 +1,9 @@
-//! Evidence that a report must keep, and defects that must not head it.
+//! Evidence that a report must keep.
 
 use peer::prelude::*;
 
 use crate::clients::{IMPATIENT, Server};
-use crate::report::{PACKAGE, Report, case};
+use crate::report::{Head, PACKAGE, Report, case};
 
 async fn cleans_up_before_it_fails(server: Server, bug: &str, operation: &str) -> peer::Result {
     let result = server.request(server.start(bug).await?, operation, IMPATIENT).await.map_err(|it| it.to_string());
@@ -16,7 +16,7 @@ case!(
     cleans_up_before_it_fails(Server::Shop, "forgotten_notify", "reserve"),
     |report: Report| {
         report.follows("`Notified`", "forgotten_notify");
-        report.follows("s before the failure", "forgotten_notify");
+        assert_eq!(report.durations(), 3, "the wait, its end, and the age of its chain");
     }
 );
 
@@ -24,7 +24,8 @@ case!(
     so_does_one_that_still_hangs,
     cleans_up_before_it_fails(Server::Store, "lost_reply", "sync"),
     |report: Report| {
-        report.follows("s, until ", "lost_reply");
+        report.begins_with(Head::Request, "lost_reply");
+        assert!(report.durations() >= 2, "the wait and its end");
     }
 );
 
@@ -38,30 +39,10 @@ async fn polls_until_an_attempt_hangs() -> peer::Result {
 }
 
 case!(eventually_shows_its_last_finished_result, polls_until_an_attempt_hangs(), |report: Report| {
-    report.says("the last of 2 attempts: it did not finish; the one before it: the term went from 2 to 4");
+    report.says("the one before it: the term went from 2 to 4");
     let row = report.file("../../index.html");
-    assert!(row.contains("`eventually` failed: no success") && row.contains("the term went from 2 to 4"));
-});
-
-#[remote]
-fn checksum() {
-    std::thread::spawn(|| {
-        loop {
-            std::hint::spin_loop(); // <- checksum
-        }
-    });
-}
-
-async fn is_wrong_beside_a_spin() -> peer::Result {
-    ct_peer!().await?;
-    ct_peer!().await?.call(checksum, ()).await?;
-    Err("a wrong value")?
-}
-
-case!(a_spin_on_a_bystander_follows_the_failure, is_wrong_beside_a_spin(), |report: Report| {
-    assert_eq!(report.first_block(), "");
-    let fact = report.0.split_once("\nperhaps unrelated: `").unwrap().1.split("\n\n").next().unwrap();
-    assert!(fact.contains("spins") && Report::has_line(fact, "checksum"));
+    assert!(row.contains("`eventually`") && row.contains("the term went from 2 to 4"));
+    assert_eq!(report.field("/headline").matches(report.field("/location")).count(), 1);
 });
 
 #[remote]
@@ -80,12 +61,16 @@ async fn meets_in_a_call(is_called: bool) -> peer::Result {
 }
 
 case!(a_barrier_names_the_missing_node_and_its_line, meets_in_a_call(true), |report: Report| {
-    report.blames("did not arrive at the barrier `loaded`", "is_late");
-    assert!(!report.file("summary.json").contains("::  ") && !report.0.contains("arrived::"));
+    report.begins_with(Head::Node, "is_late");
+    report.names("`loaded`");
+    assert!(
+        !report.file("summary.json").contains("::  ") && ![":: ", "::\n"].iter().any(|it| report.text.contains(it))
+    );
 });
 
 case!(a_barrier_names_an_idle_node, meets_in_a_call(false), |report: Report| {
-    assert!(report.proof().contains("-2-") && report.proof().contains("did not arrive at the barrier `loaded`"));
+    assert_eq!((report.head(), report.field("/first_cause/node")), (Head::Node, report.node(1)));
+    report.names("`loaded`");
 });
 
 mod an_await_that_nothing_can_wake_has_its_line {
@@ -104,8 +89,8 @@ mod an_await_that_nothing_can_wake_has_its_line {
     #[test]
     fn holds() {
         let report = Report::with(module_path!(), &[PACKAGE]);
-        assert!(report.first_block().starts_with("the test was still waiting at "));
+        assert_eq!(report.head(), Head::Test);
         assert!(Report::has_line(report.first_block(), "never_woken"));
-        report.says(" | std::future::pending::<()>().await;");
+        report.says("std::future::pending::<()>().await;");
     }
 }

@@ -1,9 +1,11 @@
 //! Healthy servers, and tests that are wrong. No report may name a node before the failure, not even as a candidate.
+//!
+//! The ranking accuses more after a time-out than after an assertion, so each server has only one case of the latter.
 
 use peer::prelude::*;
 
 use crate::clients::{PATIENT, Server};
-use crate::report::Report;
+use crate::report::{Head, Report, list};
 
 async fn assertion() -> peer::Result {
     assert_eq!("ok", "OK", "the test is wrong");
@@ -33,8 +35,12 @@ macro_rules! innocent {
                 #[test]
                 fn accuses_no_node() {
                     let report = Report::of(module_path!());
-                    assert!(report.0.contains("the test is wrong") && !report.0.contains("tasks are missing"));
-                    assert_eq!(report.first_block(), "");
+                    report.says("the test is wrong");
+                    assert_eq!(report.head(), Head::Nothing);
+                    for node in list(&report.summary["nodes"]) {
+                        assert!(list(&node["stacks"]).any(|stack| stack["kind"] == "task"), "{node}");
+                        assert_eq!(list(&node["notes"]).next(), None);
+                    }
                 }
             }
         )*}
@@ -43,18 +49,18 @@ macro_rules! innocent {
 
 innocent! {
     order: Shop [assertion time_out];
-    newsletter: Shop [assertion time_out];
-    reserve: Shop [assertion time_out];
-    image: Shop [assertion time_out];
-    cache: Shop [assertion time_out];
+    newsletter: Shop [time_out];
+    reserve: Shop [time_out];
+    image: Shop [time_out];
+    cache: Shop [time_out];
     reload: Queue [assertion time_out];
-    query: Queue [assertion time_out];
-    schedule: Queue [assertion time_out];
-    submit: Queue [assertion time_out];
-    export: Queue [assertion time_out];
-    feed: Queue [assertion time_out];
+    query: Queue [time_out];
+    schedule: Queue [time_out];
+    submit: Queue [time_out];
+    export: Queue [time_out];
+    feed: Queue [time_out];
     session: Store [assertion time_out];
-    compact: Store [assertion time_out];
-    sync: Store [assertion time_out];
-    drain: Store [assertion time_out];
+    compact: Store [time_out];
+    sync: Store [time_out];
+    drain: Store [time_out];
 }

@@ -3,10 +3,12 @@
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 
+use peer::Reason;
 use peer::prelude::*;
+use peer_base::diag::hang::WaitKind;
 
 use crate::clients::{IMPATIENT, PATIENT};
-use crate::report::{PACKAGE, Report, case};
+use crate::report::{Head, PACKAGE, Report, case, waits};
 
 const GRACE: Duration = Duration::from_secs(1);
 
@@ -45,6 +47,13 @@ impl Client {
         self.0.read_line(&mut reply)?;
         Ok(reply.trim().to_owned())
     }
+
+    /// Makes a last request, and waits until both sides have closed the connection.
+    fn close_after(mut self, request: &str) -> io::Result<()> {
+        self.ask(request)?;
+        self.0.get_ref().shutdown(std::net::Shutdown::Write)?;
+        self.0.read_line(&mut String::new()).map(drop)
+    }
 }
 
 async fn reads_its_blob() -> peer::Result {
@@ -54,24 +63,28 @@ async fn reads_its_blob() -> peer::Result {
     Ok(())
 }
 
-case!(a_single_warning_is_the_first_fact, reads_its_blob(), |report: Report| {
-    let facts: Vec<_> = report.first_block().lines().collect();
-    assert_eq!(facts[0], "the cause is unknown; facts about the nodes:");
-    assert!(facts[1].contains("-2-") && facts[1].contains("failed to persist blob: No such file or directory"));
-    // The warning of the boot is a fact, too, if the origin has read it only after the boot.
-    assert!(facts[2..].iter().any(|it| it.contains("and 2 more nodes warned") && it.contains("the heartbeat is slow")));
+case!(logged_warnings_are_facts, reads_its_blob(), |report: Report| {
+    assert_eq!(report.head(), Head::Unknown);
+    assert!(has_fact(&report, &[report.node(1), "failed to persist blob: No such file or directory"]));
+    assert!(has_fact(&report, &["the heartbeat is slow"]));
 });
+
+/// Whether one line before the failure has all these parts.
+fn has_fact(report: &Report, parts: &[&str]) -> bool {
+    report.first_block().lines().any(|line| parts.iter().all(|part| line.contains(part)))
+}
 
 #[test]
 fn the_terminal_has_one_screen_unless_it_must_have_all() {
     let run = |variables: &[(&str, &str)]| Report::with(concat!(module_path!(), "::reads_its_blob_again"), variables);
     let brief = run(&[("RUST_BACKTRACE", "1"), PACKAGE]);
-    assert!(brief.lines() <= 40 && !brief.0.contains("options:") && !brief.0.contains("os pid"));
-    brief.says(" | assert_eq!(client.ask(\"get a\")?, \"ok\");");
-    brief.says(" similar, also of other nodes]");
+    // `BUG` is among the options of the nodes. Each of the six links has logged ten slow heartbeats.
+    let beats = |report: &Report| report.text.matches("the heartbeat is slow").count();
+    assert!(brief.lines() <= 40 && !brief.text.contains("BUG") && beats(&brief) <= 2);
+    brief.says("assert_eq!(client.ask(\"get a\")?, \"ok\");");
     for variable in [("PEER_FULL_REPORT", "1"), ("PEER_DUMP_DIR", "")] {
         let whole = run(&[variable]);
-        assert!(whole.lines() > 100 && whole.0.contains("options:") && !whole.0.contains(" similar"));
+        assert!(whole.text.lines().count() > 100 && whole.text.contains("BUG") && beats(&whole) >= 60);
     }
 }
 
@@ -96,14 +109,14 @@ async fn asks_a_killed_node() -> peer::Result {
 }
 
 case!(the_faults_of_the_test_explain_errors_and_absent_nodes, asks_a_killed_node(), |report: Report| {
-    let line = |part| report.first_block().lines().position(|line| line.contains(part)).expect(part);
-    assert!(
-        line("is down: stopped") == line("is down: killed by signal 9") && line("is slow") < line("link to peer lost")
-    );
-    assert_eq!([line("after the test's fault at "), line("lost port=")], [line("link to peer lost"); 2]);
-    assert!(report.first_block().lines().nth(line("lost port=")).unwrap().contains(" is \"rpc\" of `"));
-    assert_eq!([line("killed by `kill` at "), line("` stopped at ")], [line("the test's last faults: "); 2]);
-    line("in the failure, 127.0.0.1:");
+    let (stopped, killed) = (report.node(1), report.node(2));
+    assert!(has_fact(&report, &[stopped, &Reason::Stopped.to_string(), killed, &Reason::Killed(9).to_string()]));
+    assert!(has_fact(&report, &[killed, "`kill`", stopped]));
+    assert!(has_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]));
+    let timeline = report.file("timeline.jsonl");
+    let mut events = timeline.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+    let killed_at = events.find(|event| event["kind"] == "fault").unwrap()["at"].as_f64().unwrap();
+    assert!(has_fact(&report, &["link to peer lost", &format!("{killed_at:.3}s"), "\"rpc\"", killed]));
 });
 
 async fn declares_a_port_in_vain() -> peer::Result {
@@ -113,22 +126,24 @@ async fn declares_a_port_in_vain() -> peer::Result {
 }
 
 case!(a_port_without_a_listener_is_named, declares_a_port_in_vain(), |report: Report| {
-    assert!(report.first_block().contains("nothing listens on the port \"admin\" (") && !report.0.contains("\"rpc\""));
+    assert!(has_fact(&report, &["\"admin\"", report.node(0)]) && !report.text.contains("\"rpc\""));
 });
 
 case!(a_hung_stop_is_sampled, async { Ok(start("hung_stop").await?[1].stop().await?) }, |report: Report| {
-    report.says("passed, but a node hung while stopping");
-    assert!(Report::has_line(report.0.lines().find(|line| line.contains("it hung for 1s")).unwrap(), "hung_stop"));
-    assert!(Report::has_line(&report.file("stacks.txt"), "hung_stop") && !report.0.contains("exit_status"));
+    assert_eq!(report.summary["verdict"], "crashed");
+    let end = report.field("/cause").lines().find(|line| line.contains(&Reason::Killed(9).to_string())).unwrap();
+    assert!(end.contains(" 1s") && Report::has_line(end, "hung_stop"));
+    assert!(Report::has_line(&report.file("stacks.txt"), "hung_stop") && !report.text.contains("exit_status"));
 });
 
 case!(a_failed_start_shows_its_error, async { start("no_journal").await.map(drop) }, |plain: Report| {
-    const ERROR: &str = "exit status 1: Error: cannot open the journal: No such file or directory (os error 2)";
-    plain.says(ERROR);
+    const ERROR: &str = "Error: cannot open the journal: No such file or directory (os error 2)";
+    let is_error = |line: &&str| line.contains(ERROR) && line.contains(&Reason::Exited(1).to_string());
+    assert!(plain.text.lines().any(|line| is_error(&line)));
     let report = Report::with(module_path!(), &[("RUST_BACKTRACE", "1")]);
-    assert!(Report::has_line(report.0.lines().find(|line| line.contains(ERROR)).unwrap(), "no_journal"));
-    assert!(report.lines() <= 80 && !report.0.contains("libc_start"));
-    report.says("command line:");
+    assert!(Report::has_line(report.text.lines().find(is_error).unwrap(), "no_journal"));
+    assert!(report.lines() <= 80 && !report.text.contains("libc_start"));
+    report.says(report.field("/nodes/1/command_line"));
 });
 
 async fn gets_stuck(request: &str) -> peer::Result {
@@ -138,36 +153,45 @@ async fn gets_stuck(request: &str) -> peer::Result {
 }
 
 case!(a_guard_of_dashmap_is_found, gets_stuck("touch stuck"), |report: Report| {
-    report.blames("has a deadlock", "held_shard");
+    report.begins_with(Head::Deadlock, "held_shard");
 });
 
-case!(a_lost_chain_says_so, gets_stuck("forward stuck"), |report: Report| {
-    report.follows("the chain is lost here", "forwarded");
-    report.follows(", \"rpc\") had no answer", "forwarded");
+case!(a_chain_ends_at_a_reply_that_no_task_owes, gets_stuck("forward stuck"), |report: Report| {
+    report.follows(waits(WaitKind::Reply), "forwarded");
+    report.names("\"rpc\"");
+    assert_eq!(report.sites().len(), 1);
 });
 
 async fn goes_on_after_a_panic(requests: usize, reconnects: bool) -> peer::Result {
     let port = peer::free_port()?;
     let node = ct_peer!({ exec: env!("CARGO_BIN_EXE_ledger"), args: [port], ports: [("rpc", port)] }).await?;
+    // These replies come before the panic, so they must not count.
+    for _ in 0..24 {
+        Client::of(&node)?.close_after("get a")?;
+    }
     let mut client = Client::of(&node)?;
     client.ask("metrics")?;
     node.wait_for_line("no metrics").await?;
+    // The kernel dates a closed connection by a coarse clock, so one that follows the panic closely may not count.
+    servers::work(500).await;
     for _ in 0..requests {
-        client = if reconnects { Client::of(&node)? } else { client };
-        client.ask("get a")?;
-        servers::work(2).await;
+        if reconnects {
+            Client::of(&node)?.close_after("get a")?;
+        } else {
+            client.ask("get a")?;
+        }
     }
     Err("a wrong value")?
 }
 
 fn follows_the_failure(report: Report) {
-    let (before, after) = report.0.split_once("a wrong value\n").unwrap();
-    let fact = after.split("\n\n").next().unwrap().split_once("perhaps unrelated: `").unwrap().1;
-    assert!(!before.contains("no metrics") && Report::has_line(fact, "no_metrics"));
+    assert!(matches!(report.head(), Head::Unknown | Head::Nothing));
+    let (before, after) = report.field("/cause").split_once("a wrong value").unwrap();
+    assert!(!before.contains("no metrics") && Report::has_line(after, "no_metrics"));
 }
 
 case!(a_panic_before_many_replies_is_a_fact, goes_on_after_a_panic(24, false), follows_the_failure);
 case!(also_if_each_had_its_own_connection, goes_on_after_a_panic(24, true), follows_the_failure);
 case!(a_panic_before_few_replies_is_a_proof, goes_on_after_a_panic(2, true), |report: Report| {
-    assert!(Report::has_line(report.proof(), "no_metrics"));
+    assert!(report.head() == Head::Event && report.has_site(0, "no_metrics"));
 });

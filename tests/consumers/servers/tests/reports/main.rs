@@ -1,4 +1,6 @@
 //! Tests that fail against real servers, and how their reports begin. The expected causes are model-labelled.
+//!
+//! They check that evidence is collected. The unit tests of `peer-report` check its ranking and its wording.
 
 mod bugs;
 mod builds;
@@ -8,6 +10,6 @@ mod copies;
 mod evidence;
 mod innocent;
 mod ledger;
-mod ranking;
 mod renamed;
 mod report;
+mod waits;

@@ -1,12 +1,40 @@
 //! Runs an ignored test, which must fail, and returns its report.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+
+use peer_base::diag::hang::{Activity, WaitKind};
+use peer_base::diag::libraries::{Loss, Unrecognised};
+use serde_json::Value;
 
 /// Lets a run find its source code.
 pub const PACKAGE: (&str, &str) = ("CARGO_MANIFEST_DIR", env!("CARGO_MANIFEST_DIR"));
 
-pub struct Report(pub String);
+pub struct Report {
+    /// What the test has printed.
+    pub text: String,
+    pub summary: Value,
+    bundle: PathBuf,
+}
+
+/// The kind of the first finding.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Head {
+    /// A panic or an exit.
+    Event,
+    Deadlock,
+    Spin,
+    BlockedRuntime,
+    /// The test has waited for a node, in a call or at a barrier.
+    Node,
+    Request,
+    /// The test itself was waiting.
+    Test,
+    /// There are only facts or candidates.
+    Unknown,
+    Nothing,
+}
 
 impl Report {
     /// Runs the test `run` in the module with this path.
@@ -16,7 +44,12 @@ impl Report {
 
     pub fn with(module: &str, variables: &[(&str, &str)]) -> Self {
         let report = Self::of_unknown_libraries(module, variables);
-        assert!(!report.0.contains("does not recognise"), "a supported library is not recognised");
+        for path in ["tokio::", "hyper::", "h2::"] {
+            for loss in [Loss::Tasks, Loss::Waits, Loss::Requests, Loss::Workers] {
+                let note = Unrecognised { loss, path }.to_string();
+                assert!(!report.notes().contains(note.split(path).next().unwrap()), "{note}");
+            }
+        }
         report
     }
 
@@ -36,74 +69,159 @@ impl Report {
         let output = command.args(["--ignored", "--exact", &name]).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);
         println!("{text}{}", String::from_utf8_lossy(&output.stderr));
-        Self(text.split_once(" stdout ----\n").expect("the test fails").1.to_owned())
+        let text = text.split_once(" stdout ----\n").expect("the test fails").1;
+        let text = text.rsplit_once("\nfailures:\n").expect("libtest's list").0.trim().to_owned();
+        let Some(bundle) = bundle_in(Path::new(&folder)) else {
+            assert!(variables.contains(&("PEER_DUMP_DIR", "")), "there is no bundle");
+            return Self { text, summary: Value::Null, bundle: PathBuf::new() };
+        };
+        let summary = serde_json::from_slice(&fs::read(bundle.join("summary.json")).unwrap()).unwrap();
+        Self { text, summary, bundle }
     }
 
     #[track_caller]
     pub fn says(&self, text: &str) {
-        assert!(self.0.contains(text), "the report lacks: {text}");
+        assert!(self.text.contains(text), "the report lacks: {text}");
     }
 
-    /// How many lines it has, without the panic that libtest prints before it.
+    /// How many lines it has, without the panic that libtest prints before it and the error after it.
     pub fn lines(&self) -> usize {
-        let before = self.0.split_once("\nrerun: ").expect("a report").0;
-        before[before.find("the cause is unknown").or_else(|| before.find("peer test `")).unwrap()..].lines().count()
-            + 1
+        let start = self.text.find(self.field("/cause").lines().next().unwrap()).unwrap();
+        self.text[start..self.text.rfind(self.field("/rerun")).unwrap()].lines().count()
     }
 
     /// Reads a file of its bundle.
     pub fn file(&self, name: &str) -> String {
-        let page = self.0.lines().find_map(|line| line.strip_prefix("its bundle: ")).expect("a bundle");
-        fs::read_to_string(std::path::Path::new(page).with_file_name(name)).unwrap()
+        fs::read_to_string(self.bundle.join(name)).unwrap()
     }
 
-    /// What it says before the failure that the test saw.
+    /// The string at a JSON pointer into the summary.
+    #[track_caller]
+    pub fn field(&self, pointer: &str) -> &str {
+        self.summary.pointer(pointer).and_then(Value::as_str).expect(pointer)
+    }
+
+    /// The name of a node, without its host.
+    pub fn node(&self, at: usize) -> &str {
+        self.field(&format!("/nodes/{at}/name")).split('@').next().unwrap()
+    }
+
+    /// What could not be inspected, on any node.
+    pub fn notes(&self) -> String {
+        list(&self.summary["nodes"]).flat_map(|node| list(&node["notes"])).filter_map(Value::as_str).collect()
+    }
+
+    /// The threads or tasks of a node that have the marked line among their frames.
+    #[track_caller]
+    pub fn stack(&self, node: usize, mark: &str) -> &Value {
+        let mut stacks = list(&self.summary["nodes"][node]["stacks"]);
+        stacks.find(|stack| Self::has_line(&stack["frames"].to_string(), mark)).expect(mark)
+    }
+
+    /// Whether a thread or a task of any node is suspected of this.
+    pub fn suspects(&self, activity: Activity) -> bool {
+        let stacks = list(&self.summary["nodes"]).flat_map(|node| list(&node["stacks"]));
+        stacks.flat_map(|stack| list(&stack["evidence"])).any(|evidence| evidence == activity.words())
+    }
+
+    /// Whether the marked line is among the findings that may be unrelated.
+    pub fn comments_on(&self, mark: &str) -> bool {
+        Self::has_line(&self.summary["comments"].to_string(), mark)
+    }
+
+    pub fn head(&self) -> Head {
+        let cause = &self.summary["first_cause"];
+        let is = |activity: Activity| self.field("/first_cause/summary").contains(&format!(" {}", activity.words()));
+        match cause["class"].as_str() {
+            Some("proof") if cause["at"].is_number() => Head::Event,
+            Some("proof") if is(Activity::Spins) => Head::Spin,
+            Some("proof") if is(Activity::BlocksRuntime) => Head::BlockedRuntime,
+            Some("proof") => Head::Deadlock,
+            Some("path") if cause["node"].is_string() => Head::Node,
+            Some("path") if cause["location"].is_null() && self.summary["verdict"] == "timed_out" => Head::Test,
+            Some("path") => Head::Request,
+            Some(_) => Head::Unknown,
+            None => Head::Nothing,
+        }
+    }
+
+    /// The nodes and source locations of the first finding.
+    pub fn sites(&self) -> Vec<[&str; 2]> {
+        let sites = list(&self.summary["first_cause"]["sites"]);
+        sites.map(|site| ["node", "location"].map(|name| site[name].as_str().unwrap())).collect()
+    }
+
+    /// Whether the first finding has the marked line on this node.
+    pub fn has_site(&self, node: usize, mark: &str) -> bool {
+        self.sites().iter().any(|[name, location]| *name == self.node(node) && Self::has_line(location, mark))
+    }
+
+    /// The text before the failure that the test saw.
     pub fn first_block(&self) -> &str {
-        let before = self.0.split_once("peer test `").expect("a report").0;
-        // libtest prints the test's own panic first.
-        before.rsplit("\n\n").next().unwrap().rsplit("to display a backtrace\n").next().unwrap()
+        self.field("/first_cause/text")
     }
 
-    /// The first finding of the first block.
-    fn head(&self) -> &str {
+    /// The text of the first finding.
+    pub fn finding(&self) -> &str {
         let block = self.first_block();
         let next = block.match_indices('\n').find(|(at, _)| !block[at + 1..].starts_with(' '));
         &block[..next.map_or(block.len(), |(at, _)| at + 1)]
     }
 
-    /// The first finding, which must begin with the node that it blames.
-    pub fn proof(&self) -> &str {
-        assert!(self.head().starts_with('`'), "no node is blamed");
-        self.head()
+    /// How many durations the first finding states.
+    pub fn durations(&self) -> usize {
+        let words = self.finding().split([' ', ',', ';', ':']);
+        words.filter_map(|word| word.strip_suffix('s')?.parse::<f64>().ok()).count()
     }
 
-    /// The first finding, which must be the path of a request.
-    pub fn path(&self) -> &str {
-        assert!(self.head().starts_with("a request to `"), "it does not begin with a request");
-        self.head()
+    /// Asserts the kind of the first finding, that it begins on the second node, and that it has the marked line.
+    #[track_caller]
+    pub fn begins_with(&self, head: Head, mark: &str) {
+        assert_eq!(self.head(), head);
+        // The sites of a request begin with the end of its path.
+        let node = if head == Head::Request {
+            self.sites().last().expect("a path")[0]
+        } else {
+            self.field("/first_cause/node")
+        };
+        assert_eq!(node, self.node(1));
+        // A site is an innermost frame, but the marked line may be its caller.
+        assert!(Self::has_line(self.finding(), mark), "no {}", marked(mark));
     }
 
-    /// Asserts that it blames the second node, for `cause`, at the line that is marked with `mark`. Only the first finding counts.
-    pub fn blames(&self, cause: &str, mark: &str) {
-        Self::check(self.proof(), cause, mark);
+    /// Asserts that the first finding names a function of a library, a message of the server or a kind of wait.
+    #[track_caller]
+    pub fn names(&self, part: &str) {
+        assert!(self.finding().contains(part), "the first finding lacks: {part}");
     }
 
-    /// Like [`blames`](Self::blames), for a report that only follows a request to the second node.
+    /// Asserts that it follows a request to this wait, at the marked line of the second node.
+    #[track_caller]
     pub fn follows(&self, wait: &str, mark: &str) {
-        Self::check(self.path(), wait, mark);
-    }
-
-    fn check(finding: &str, cause: &str, mark: &str) {
-        let node = finding.split('`').nth(1).unwrap();
-        assert!(node.contains("-2-") || node == "nodes[1]", "it begins with another node");
-        assert!(finding.contains(cause), "the cause is not `{cause}`");
-        assert!(Self::has_line(finding, mark), "no {}", marked(mark));
+        self.begins_with(Head::Request, mark);
+        self.names(wait);
     }
 
     pub fn has_line(text: &str, mark: &str) -> bool {
         let line = marked(mark);
         text.match_indices(&line).any(|(at, _)| !text[at + line.len()..].starts_with(|c: char| c.is_ascii_digit()))
     }
+}
+
+/// How a report names a kind of wait.
+pub fn waits(kind: WaitKind) -> &'static str {
+    Activity::Waits(Some(kind)).words()
+}
+
+pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}
+
+fn bundle_in(folder: &Path) -> Option<PathBuf> {
+    if folder.join("summary.json").exists() {
+        return Some(folder.to_owned());
+    }
+    fs::read_dir(folder).ok()?.find_map(|entry| bundle_in(&entry.ok()?.path()))
 }
 
 /// A test that fails, and one that checks its report.

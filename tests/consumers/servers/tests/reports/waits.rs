@@ -1,17 +1,9 @@
-//! Which evidence heads a report if there is much of it, or little.
+//! The occasions on which waits are collected, and waits that only look like defects.
 
 use peer::prelude::*;
 
 use crate::clients::{IMPATIENT, PATIENT, Server};
-use crate::report::{Report, case};
-
-/// Starts servers of which one has survived a panic some time ago.
-async fn after_panic(bug: &str) -> peer::Result<u16> {
-    let port = Server::Store.start(bug).await?;
-    Server::Store.request(port, "metrics", PATIENT).await?;
-    servers::work(1500).await;
-    Ok(port)
-}
+use crate::report::{Head, Report, case};
 
 /// Fails without a word about the time-out.
 async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result {
@@ -19,32 +11,8 @@ async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result
     Ok(())
 }
 
-case!(an_old_panic_is_a_proof, async { after_panic("").await.and(Err("a wrong value".into())) }, |report: Report| {
-    assert!(report.proof().contains("no metrics"));
-    report.says("s later, peer test");
-});
-
-case!(
-    a_request_is_followed_behind_an_old_panic,
-    async { Server::Store.request(after_panic("lost_reply").await?, "sync", IMPATIENT).await },
-    |report: Report| {
-        assert!(report.proof().contains("no metrics") && report.proof().contains("s before the failure)"));
-        assert!(Report::has_line(report.first_block().split_once("a request to").unwrap().1, "lost_reply"));
-    }
-);
-
-case!(a_deadlock_heads_any_failure, hides_error(Server::Queue, "read_then_write", "reload"), |report: Report| {
-    report.blames("has a deadlock", "read_then_write");
-});
-
-case!(a_client_that_left_shows_the_wait, hides_error(Server::Shop, "busy_loop", "pages"), |report: Report| {
-    report.blames("spins", "busy_loop");
-});
-
-// A slow request that was answered would look the same.
 case!(an_ended_request_is_a_note, hides_error(Server::Shop, "forgotten_notify", "reserve"), |report: Report| {
-    assert_eq!(report.first_block(), "");
-    report.says("perhaps unrelated: a request to");
+    assert!(report.head() == Head::Nothing && report.comments_on("forgotten_notify"));
 });
 
 #[remote]
@@ -84,8 +52,8 @@ async fn copies_in_both_directions() -> peer::Result {
 }
 
 case!(remote_functions_are_members_of_a_deadlock, copies_in_both_directions(), |report: Report| {
-    report.blames("has a deadlock with", "stores_a_copy");
-    report.blames("has a deadlock with", "sends_a_copy");
+    report.begins_with(Head::Deadlock, "stores_a_copy");
+    assert!(report.has_site(0, "sends_a_copy") && report.has_site(1, "sends_a_copy"));
 });
 
 async fn call_beside_a_pool() -> peer::Result {
@@ -95,8 +63,8 @@ async fn call_beside_a_pool() -> peer::Result {
 }
 
 case!(an_idle_pool_is_no_cause, call_beside_a_pool(), |report: Report| {
-    report.blames("still runs", "await_a_row");
-    assert!(!report.first_block().contains("candidates"));
+    report.begins_with(Head::Node, "await_a_row");
+    assert!(!report.first_block().contains("shop.rs"));
 });
 
 /// Debug information is read from a mapping of the executable.
@@ -129,7 +97,7 @@ mod a_timetrap_shows_the_tasks_of_a_node {
 
     #[test]
     fn holds() {
-        Report::of(module_path!()).blames("has a deadlock", "lock_twice_in_a_task");
+        Report::of(module_path!()).begins_with(Head::Deadlock, "lock_twice_in_a_task");
     }
 }
 
@@ -149,7 +117,7 @@ async fn time_out_beside_a_loop() -> peer::Result {
 }
 
 case!(a_task_that_never_yields_blocks, time_out_beside_a_loop(), |report: Report| {
-    report.blames("blocks its async runtime", "poll_in_a_task");
+    report.begins_with(Head::BlockedRuntime, "poll_in_a_task");
 });
 
 /// Starts a task that backs off from a lock, and a server that only writes. Returns its port.
@@ -158,7 +126,7 @@ async fn look_stuck() -> peer::Result<u16> {
     static ROWS: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
-    tokio::spawn(async { (ROWS.lock().await, tokio::time::timeout(PATIENT, ROWS.lock()).await) });
+    tokio::spawn(async { (ROWS.lock().await, tokio::time::timeout(PATIENT, ROWS.lock()).await) }); // <- backs_off
     tokio::spawn(async move { (listener.accept().await, servers::work(3_600_000).await) });
     Ok(port)
 }
@@ -171,17 +139,8 @@ async fn assertion_beside_intended_waits() -> peer::Result {
 }
 
 case!(intended_waits_are_no_cause, assertion_beside_intended_waits(), |report: Report| {
-    assert_eq!(report.first_block(), "");
-    report.says("perhaps unrelated");
+    assert!(report.head() == Head::Nothing && report.comments_on("backs_off"));
 });
-
-async fn hang_after_a_tool() -> peer::Result {
-    let port = Server::Queue.start("leaked_permit").await?;
-    ct_peer!({ program: "true" }).await?;
-    Server::Queue.request(port, "query", IMPATIENT).await
-}
-
-case!(a_finished_tool_is_no_cause, hang_after_a_tool(), |report: Report| report.follows("semaphore", "leaked_permit"));
 
 async fn fails_late() -> peer::Result {
     /// Takes as long as the backtrace of a panic can.
@@ -200,6 +159,11 @@ case!(a_cancelled_request_outlasts_a_slow_unwinding, fails_late(), |report: Repo
     report.follows("`Notified`", "forgotten_notify");
 });
 
+#[rustfmt::skip]
+fn spin() {
+    loop { std::hint::spin_loop(); } // <- spinning_thread
+}
+
 #[remote]
 async fn write_behind_a_thread() {
     static ROWS: tokio::sync::RwLock<u64> = tokio::sync::RwLock::const_new(0);
@@ -207,16 +171,14 @@ async fn write_behind_a_thread() {
     std::thread::spawn(|| {
         let _rows = ROWS.blocking_read();
         locked.send(()).unwrap();
-        loop {
-            std::hint::spin_loop();
-        }
+        spin();
     });
     is_locked.await.unwrap();
     tokio::spawn(async {
         let rows = ROWS.read().await;
         let count = *rows;
         drop(rows);
-        *ROWS.write().await = count + 1;
+        *ROWS.write().await = count + 1; // <- writes_rows
     });
 }
 
@@ -227,7 +189,8 @@ async fn time_out_behind_a_thread() -> peer::Result {
 }
 
 case!(a_dropped_guard_is_no_deadlock, time_out_behind_a_thread(), |report: Report| {
-    assert!(report.first_block().contains("spins") && !report.first_block().contains("has a deadlock"));
+    report.begins_with(Head::Spin, "spinning_thread");
+    assert!(!Report::has_line(report.first_block(), "writes_rows"));
 });
 
 #[peer_group]
@@ -251,5 +214,5 @@ fn an_end_hook_shows_a_deadlock() {
     // Stock libtest runs hooks only in a process of their own.
     let alone = [("NEXTEST", "1"), ("NEXTEST_EXECUTION_MODE", "process-per-test")];
     Report::with(concat!(module_path!(), "::a_failed_end_hook_has_a_cause"), &alone)
-        .blames("has a deadlock", "lock_twice_in_a_task");
+        .begins_with(Head::Deadlock, "lock_twice_in_a_task");
 }
