@@ -71,6 +71,11 @@ fn wrong<C: Checker>(history: &[Op<C>]) -> Option<usize> {
     }
 }
 
+/// Returns the clients of the operations in the counterexample, which is empty unless the history is invalid.
+pub(crate) fn involved(checked: Checked) -> Vec<usize> {
+    checked.violation.unwrap_or_default().rows.iter().map(|row| row.client).collect()
+}
+
 #[test]
 fn a_register_holds_the_last_written_value() {
     let history =
@@ -127,7 +132,8 @@ fn a_set_neither_loses_nor_invents_elements() {
 #[test]
 fn a_set_without_a_final_read_is_undecided() {
     let history = sequence([(SetInput::Read, Ok(vec![])), (SetInput::Add(1), Ok(vec![]))]);
-    assert!(matches!(verdict::<Set<u8>>(&history), Verdict::Undecided(why) if why.contains("after the last add")));
+    let expected = "is undecided, with 2 operations: no read succeeded after the last add";
+    assert!(matches!(verdict::<Set<u8>>(&history), Verdict::Undecided(why) if why.contains(expected)));
 }
 
 #[test]
@@ -143,10 +149,10 @@ fn a_model_decides_which_replies_are_possible() {
 #[test]
 fn a_history_with_too_few_successes_is_vacuous() {
     let is_vacuous = |verdict, text| matches!(verdict, Verdict::Vacuous(why) if why.contains(text));
-    assert!(is_vacuous(verdict::<Set<u8>>(&[]), "no operations"));
-    assert!(is_vacuous(verdict::<Counter>(&sequence([(1, unknown())])), "0 of 1 operations"));
-    assert!(is_vacuous(verdict::<Numbers>(&sequence([(Write(1), Ok(Done)), (Read, failed())])), "no read"));
-    assert!(is_vacuous(verdict::<KeyValue>(&sequence([(Put("a".into()), Ok(None))])), "no read"));
+    assert!(is_vacuous(verdict::<Set<u8>>(&[]), "the history has no operations"));
+    assert!(is_vacuous(verdict::<Counter>(&sequence([(1, unknown())])), "0 of 1 operations succeeded"));
+    assert!(is_vacuous(verdict::<Numbers>(&sequence([(Write(1), Ok(Done)), (Read, failed())])), "no read succeeded"));
+    assert!(is_vacuous(verdict::<KeyValue>(&sequence([(Put("a".into()), Ok(None))])), "no read succeeded"));
 }
 
 #[test]
@@ -205,8 +211,8 @@ fn an_incomplete_read_counts_if_it_is_final_or_overlaps_the_last_one() {
     overlapping[2].end = overlapping[3].begin;
     assert_eq!(wrong::<Set<u8>>(&overlapping), Some(2));
     marked[2].is_final = true;
-    let headline = "key \"x\" lost 1 of 1 acknowledged elements; the replicas of clients 2 and 3 disagree";
-    assert_eq!(explanation(check::<Set<u8>>(&marked))[0], headline);
+    assert_eq!(involved(check::<Set<u8>>(&marked)), [0, 2, 3]);
+    assert!(explanation(check::<Set<u8>>(&marked))[0].ends_with("; the replicas of clients 2 and 3 disagree"));
 }
 
 #[test]
@@ -303,7 +309,12 @@ fn a_damaged_file_is_refused() {
     for length in 0..bytes.len() {
         assert_eq!(file::decode::<Numbers>(&bytes[..length]).unwrap_err().kind(), ErrorKind::InvalidData);
     }
-    assert!(file::decode::<KeyValue>(&bytes).unwrap_err().to_string().contains("another checker"));
+    assert!(
+        file::decode::<KeyValue>(&bytes)
+            .unwrap_err()
+            .to_string()
+            .contains("damaged, or was saved with another checker")
+    );
 
     history.reverse();
     let unsorted = [&b"peer history 1\n"[..], &rmp_serde::to_vec_named(&history).unwrap()].concat();

@@ -177,7 +177,7 @@ mod tests {
         peer_base::util::io_thread::handle().block_on(site.wait(Deadline::after(Duration::ZERO)));
         assert_eq!(
             explanation::explained(&Reason::Exited(1), site.explain(None).as_ref()),
-            "exit status 1 at an unknown line (reading the debug information took more than 8 s)"
+            format!("{} at an unknown line (reading the debug information took more than 8 s)", Reason::Exited(1))
         );
     }
 
@@ -188,12 +188,13 @@ mod tests {
             let said = said.map(|line| LastWords::Line(line.to_owned()));
             explanation::explained(&Reason::Exited(1), site.explain(said).as_ref())
         };
-        assert_eq!(shown(None), "exit status 1");
-        assert_eq!(shown(Some("at least one seed is needed")), "exit status 1: at least one seed is needed");
+        let exited = Reason::Exited(1).to_string();
+        assert_eq!(shown(None), exited);
+        assert_eq!(shown(Some("at least one seed is needed")), format!("{exited}: at least one seed is needed"));
         site.set_explanation("memory ran out");
-        assert_eq!(shown(None), "exit status 1: memory ran out");
+        assert_eq!(shown(None), format!("{exited}: memory ran out"));
         site.set(CrashReport { place: Some("at src/exit.rs:7:5".to_owned()), ..CrashReport::default() });
-        assert_eq!(shown(None), "exit status 1 at src/exit.rs:7:5");
-        assert_eq!(shown(Some("at most 3 nodes")), "exit status 1: at most 3 nodes, at src/exit.rs:7:5");
+        assert_eq!(shown(None), format!("{exited} at src/exit.rs:7:5"));
+        assert_eq!(shown(Some("at most 3 nodes")), format!("{exited}: at most 3 nodes, at src/exit.rs:7:5"));
     }
 }

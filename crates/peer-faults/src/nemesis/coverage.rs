@@ -105,7 +105,9 @@ mod tests {
         let coverage = Coverage::new(&incidents, &schedule.steps, true, &[]);
         (1..3).for_each(|step| coverage.began(step));
         let lines: Vec<_> = incidents.unsettled().iter().map(ToString::to_string).collect();
-        assert!(matches!(&lines[..], [a, b] if a.contains("never fired") && b.contains("it began")), "{lines:?}");
+        let not_fired = "the trigger `kill when \"a\"` of the nemesis never fired";
+        let idle = "of the nemesis never ran with any effect: it began";
+        assert!(matches!(&lines[..], [a, b] if a.contains(not_fired) && b.contains(idle)), "{lines:?}");
         coverage.ran(2, &[].into(), &[].into());
         assert_eq!(incidents.unsettled().len(), 1);
     }

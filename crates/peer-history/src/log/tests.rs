@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::LogInput::{self, Append, Poll, Read};
 use super::LogOutput::{self, Appended, Records};
-use crate::tests::{AMPLE, check, explanation, failed, sequence, unknown};
+use crate::tests::{AMPLE, check, explanation, failed, involved, sequence, unknown};
 use crate::{Log, Outcome, Verdict, decide};
 
 type Recorded = (LogInput<char>, Outcome<LogOutput<char>>);
@@ -31,21 +31,30 @@ fn headline(operations: impl IntoIterator<Item = Recorded>) -> String {
     }
 }
 
+// Reads whose headlines `each_defect_of_a_read_is_named` pins. Other tests compare their headlines with those.
+const DUPLICATED: &str = "1a 2b 4c 5b";
+const REORDERED: &str = "2b 1a 4c";
+const INVENTED: &str = "1a 2b 3z 4c";
+
+fn of_read(records: &str) -> String {
+    after_three([reply(Read, records)])
+}
+
 #[test]
 fn each_defect_of_a_read_is_named() {
     for (records, expected) in [
         ("1a 2b 4c", "Valid"),
         ("1a 2b", "lost 1 of 3 acknowledged records"),
         ("1a 4c", "lost 1 of 3 acknowledged records"),
-        ("1a 2b 4c 5b", "has a duplicated record"),
+        (DUPLICATED, "has a duplicated record"),
         ("1a 2b 2b 4c", "has a duplicated record"),
         ("1a 2b 5c", "has a duplicated record"),
         ("1a 2b 2c", "has two records at one offset"),
-        ("2b 1a 4c", "has reordered records"),
+        (REORDERED, "has reordered records"),
         ("1b 2a 4c", "has reordered records: the record that was acknowledged at offset 1 has moved"),
-        ("1a 2b 3z 4c", "has an invented record, which was not appended"),
+        (INVENTED, "has an invented record, which was not appended"),
     ] {
-        assert_eq!(after_three([reply(Read, records)]), expected, "{records}");
+        assert_eq!(of_read(records), expected, "{records}");
     }
 }
 
@@ -57,7 +66,7 @@ fn a_poll_may_end_early_but_neither_skips_nor_goes_back() {
         (3, "4c", "Valid"),
         (2, "4c", "lost or skipped a record"),
         (0, "1a 4c", "lost or skipped a record"),
-        (2, "1a 2b", "has reordered records"),
+        (2, "1a 2b", &of_read(REORDERED)),
         (2, "2c", "has replicas that disagree about offset 2"),
     ] {
         assert_eq!(after_three([reply(Poll(from), records), reply(Read, "1a 2b 4c")]), expected, "{records}");
@@ -87,11 +96,12 @@ fn an_unknown_append_may_appear_once_and_must_then_stay() {
     let with = |outcome, polled, read| after_three([(Append('d'), outcome), reply(Poll(5), polled), reply(Read, read)]);
     assert_eq!(with(unknown(), "", "1a 2b 4c"), "Valid");
     assert_eq!(with(unknown(), "5d", "1a 2b 4c 5d"), "Valid");
-    assert_eq!(with(unknown(), "5d", "1a 2b 4c"), "lost 1 of the records that reads had returned");
-    assert_eq!(with(unknown(), "", "1a 2b 4c 5d 6d"), "has a duplicated record");
-    assert_eq!(with(failed(), "", "1a 2b 4c 5d"), "has an invented record, which was not appended");
+    let vanished = sequence([append('a', 1), (Append('d'), unknown()), reply(Poll(5), "5d"), reply(Read, "1a")]);
+    assert_eq!(involved(check::<Log<char>>(&vanished)), [2, 3]);
+    assert_eq!(with(unknown(), "", "1a 2b 4c 5d 6d"), of_read(DUPLICATED));
+    assert_eq!(with(failed(), "", "1a 2b 4c 5d"), of_read(INVENTED));
     let too_early = headline([reply(Poll(0), "1a"), append('a', 1)]);
-    assert_eq!(too_early, "has an invented record, which was not appended");
+    assert_eq!(too_early, of_read(INVENTED));
     // It may take effect after later appends.
     assert_eq!(headline([(Append('a'), unknown()), append('b', 1), reply(Read, "1b 2a")]), "Valid");
     // Each of two recorded attempts may take effect.
@@ -100,10 +110,10 @@ fn an_unknown_append_may_appear_once_and_must_then_stay() {
 
 #[test]
 fn appends_keep_their_order_unless_they_overlap() {
-    assert_eq!(headline([append('a', 2), append('b', 1), reply(Read, "1b 2a")]), "has reordered records");
+    assert_eq!(headline([append('a', 2), append('b', 1), reply(Read, "1b 2a")]), of_read(REORDERED));
     assert_eq!(headline([append('a', 1), append('b', 1), reply(Poll(0), "")]), "acknowledged two records at offset 1");
     let mut history = sequence([append('a', None), append('b', None), reply(Read, "0b 1a")]);
-    assert_eq!(explanation(check::<Log<char>>(&history))[0], "key \"x\" has reordered records");
+    assert!(explanation(check::<Log<char>>(&history))[0].ends_with(&of_read(REORDERED)));
     history[0].end = history[1].end;
     assert_eq!(check::<Log<char>>(&history).verdict, Verdict::Valid);
 }
@@ -113,22 +123,22 @@ fn replicas_that_disagree_are_shown_side_by_side() {
     let appends = [(Append('a'), unknown()), (Append('b'), unknown()), append('c', 1)];
     let history = sequence(appends.into_iter().chain([reply(Read, "1c 2a 3b"), reply(Read, "1c 2b 3a")]));
     let expected = [
-        "key \"x\" has replicas that disagree about offset 2",
-        "2 of its 5 operations:",
         "client 3 read → [(1, 'c'), (2, 'a'), (3, 'b')] has 'a' at offset 2",
         "client 4 read → [(1, 'c'), (2, 'b'), (3, 'a')] has 'b' at offset 2",
     ];
-    assert_eq!(explanation(check::<Log<char>>(&history)), expected);
+    let lines = explanation(check::<Log<char>>(&history));
+    assert!(lines[0].ends_with(&after_three([reply(Poll(2), "2c"), reply(Read, "1a 2b 4c")])), "{lines:?}");
+    assert_eq!(lines[2..], expected);
 }
 
 #[test]
 fn duplicates_can_be_allowed() {
-    let verdict = |records| {
+    let checked = |records| {
         let history = sequence([append('a', 2), append('b', 3), reply(Read, records)]);
-        decide::<Log<char>>(&history, true, AMPLE, Duration::ZERO).verdict
+        decide::<Log<char>>(&history, true, AMPLE, Duration::ZERO)
     };
-    assert_eq!(verdict("1a 2a 3b 3b 4a"), Verdict::Valid);
-    assert!(matches!(verdict("1a 2a"), Verdict::Invalid(why) if why.contains("lost 1 of 2")));
+    assert_eq!(checked("1a 2a 3b 3b 4a").verdict, Verdict::Valid);
+    assert_eq!(involved(checked("1a 2a")), [1, 2]);
 }
 
 #[test]
