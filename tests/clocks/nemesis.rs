@@ -5,7 +5,9 @@ use std::sync::Mutex;
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
+use support::outcomes::{ANY, faults_in, lines_like};
 use support::{Folder, driven, run, says};
 
 use crate::subject::{HOUR, hours_ahead};
@@ -52,8 +54,9 @@ async fn fears_the_past(nodes: Nodes) -> peer::Result {
 async fn clock_faults_are_shrunk_and_replayed() {
     let [first, again] = [(); 2].map(|()| Folder::new());
     let ran = run(dumping(driven!("fears_the_past"), &first).envs([("PEER_SHRINK", "10m"), ("PEER_SEED", "7")]));
-    ran.failed().says(&["shrunk to 1 fault"]);
+    ran.failed();
     let [(bundle, _)] = bundles(&first);
+    assert_eq!(faults_in(bundle.join("shrunk.txt")), ["set_back_clock"]);
     says(text(bundle.join("schedule.txt")), &["drift_clock 1.5 0 for", "strobe_clock 1h every 1ms 0 for"]);
     says(text(bundle.join("shrunk.txt")), &["peer schedule 5\n", "set_back_clock 1h 0 for"]);
     let replay = run(dumping(driven!("fears_the_past"), &again).env("PEER_NEMESIS", bundle.join("shrunk.txt")));
@@ -70,7 +73,8 @@ async fn reads_no_clock(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn an_unread_fault_is_one_warning() {
     let printed = run(&mut driven!("reads_no_clock")).passed().text();
-    assert_eq!(printed.matches("no effect").count(), 1, "{printed}");
+    let doubts = [Doubt::ClockNotRead(ANY.into()), Doubt::FaultIdle(ANY.into())];
+    assert_eq!(doubts.iter().map(|doubt| lines_like(&printed, doubt)).sum::<usize>(), 1, "{printed}");
 }
 
 /// The node reads no clock, so a clock fault would fail this strict test.
@@ -82,5 +86,5 @@ async fn the_default_faults_leave_the_clocks_alone(nodes: Nodes) -> peer::Result
 #[peer_test(nodes = 1)]
 async fn a_clock_fault_needs_clocks(nodes: Nodes) {
     let result = Nemesis::new(&nodes).faults([Fault::drift_clock(2.0)]).run(Duration::ZERO, pending()).await;
-    says(result.unwrap_err(), &["`drift_clock 2`", "add `clocks` to `#[peer_test]`"]);
+    says(result.unwrap_err(), &["`drift_clock 2`", "`clocks`"]);
 }

@@ -5,8 +5,8 @@ use support::*;
 
 use crate::performing;
 
-const SEGV: &str = "killed by signal 11 (SIGSEGV)";
-const ABRT: &str = "killed by signal 6 (SIGABRT)";
+const SEGV: Reason = Reason::Killed(libc::SIGSEGV);
+const ABRT: Reason = Reason::Killed(libc::SIGABRT);
 
 /// How a program is watched.
 #[derive(Clone, Copy, Debug)]
@@ -99,7 +99,8 @@ fn line(steps: &str) -> String {
 }
 
 fn is_stuck(steps: &str, ran: Ran) {
-    ran.failed().says(&[if steps.ends_with("abort") { ABRT } else { SEGV }, &line(steps)]);
+    let reason = if steps.ends_with("abort") { ABRT } else { SEGV };
+    ran.failed().says(&[&reason.to_string(), &line(steps)]);
 }
 
 #[test]
@@ -172,7 +173,9 @@ async fn reads_a_tool() -> peer::Result {
 
 #[test]
 fn a_tool_that_exits_with_the_status_of_a_crash_has_its_line() {
-    run(driven!("reads_a_tool").env("PEER_DUMP_DIR", "")).failed().says(&["exit status 139", &line("fault 1")]);
+    run(driven!("reads_a_tool").env("PEER_DUMP_DIR", ""))
+        .failed()
+        .says(&[&Reason::Exited(139).to_string(), &line("fault 1")]);
 }
 
 #[peer_test]

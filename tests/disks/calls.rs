@@ -117,7 +117,9 @@ async fn a_file_that_gets_its_name_later_loses_what_it_has_not_synced() {
 #[peer_test]
 async fn a_power_loss_mentions_sync_file_range() -> peer::Result {
     let script = format!("{} sync_file_range", script());
-    says(after(&script).await.power_off().await?, &[r#""a" lost 3 bytes; the node called `sync_file_range`"#]);
+    let loss = after(&script).await.power_off().await?;
+    assert_eq!(loss.bytes(), 3);
+    says(loss, &[r#""a""#, "the node called `sync_file_range`"]);
     let loss = after(&format!("{script}; sync a; put a 1")).await.power_off().await?;
     assert!(!loss.to_string().contains("sync_file_range"), "{loss}");
     Ok(())

@@ -7,11 +7,21 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
 use peer::exploration::{Acks, Coverage, CrashState, Exploration};
 use peer::prelude::*;
-use support::{DEADLINE, driven, run, says};
+use peer_runtime::diag::caveat::Doubt;
+use support::outcomes::{ANY, lines_like};
+use support::{DEADLINE, driven, run, says, wording};
 
 use crate::shell::{self, after, list};
 
 const PAGE: usize = 4096;
+
+// A finding is only text, so its words must tell which crash state has failed.
+const SECOND_COMMIT: &str = "sync 3 of 4";
+const LOST_PAGE: &str = r#""db" lost page 5; kept pages 0, 4, 6"#;
+
+fn lost_rename(old: &str, new: &str) -> String {
+    format!("lost the rename of {old:?} to {new:?}")
+}
 
 /// Each commit writes three pages, and then its number into page 0.
 #[remote]
@@ -89,13 +99,13 @@ async fn each_kind_of_failure_is_found_and_shrunk_to_its_page() {
     for (failure, told) in [
         ("error", "a page is missing"),
         ("panic", "a page is missing"),
-        ("thread", "panicked at tests/disks/exploration.rs"),
+        ("thread", &line_of(r#""thread" =>"#)),
         ("crash", "SIGABRT"),
         ("loss", "wrong count"),
     ] {
         let error = explore(false, failure, |it| it).await.unwrap_err();
         let sync = format!(r#"`fdatasync` of "db" at tests/disks/{}"#, line_of("sync_data"));
-        says(error, &["sync 3 of 4, with 1 acknowledgement", &sync, r#""db" lost page 5; kept pages 0, 4, 6"#, told]);
+        says(error, &[&format!("{SECOND_COMMIT}, with 1 acknowledgement"), &sync, LOST_PAGE, told]);
     }
 }
 
@@ -137,7 +147,7 @@ async fn hangs() -> peer::Result {
 
 #[peer_test]
 async fn a_hang_is_reported_with_its_line() {
-    run(&mut driven!("hangs")).failed().says(&["sync 3 of 4", "did not end within", &line_of("thread::park")]);
+    run(&mut driven!("hangs")).failed().says(&[SECOND_COMMIT, "did not end within", &line_of("thread::park")]);
 }
 
 #[peer_test]
@@ -154,7 +164,7 @@ async fn the_bundle_has_the_state_and_a_command_that_replays_it() -> peer::Resul
     // The workload does not run again, so its fix changes nothing.
     run(support::command("sh").args(["-c", replay]).env("FIXED", "1").env("PEER_DUMP_DIR", priv_dir()?))
         .failed()
-        .says(&["lost page 5;", "a page is missing", "replayed"]);
+        .says(&[LOST_PAGE, "a page is missing", "replayed"]);
     let saved = std::path::Path::new(replay.split(['=', ' ']).nth(1).unwrap().trim_matches('\''));
     let bytes = fs::read(saved.with_file_name("files/crash-state/db"))?;
     assert_eq!(Vec::from_iter(bytes.into_iter().step_by(PAGE)), [2, 1, 1, 1, 2, 0, 2, 0, 0, 0]);
@@ -220,7 +230,7 @@ async fn the_losses_of_a_replaced_file_are_told_from_those_of_its_successor() ->
     };
     says(
         Exploration::new(&shell).run(workload, check).await.unwrap_err(),
-        &[r#"the old "a" lost"#, r#"lost the rename of "b" to "a""#],
+        &[r#"the old "a" lost"#, &lost_rename("b", "a")],
     );
     Ok(())
 }
@@ -232,7 +242,7 @@ async fn a_missing_last_sync_is_found_at_the_end_of_the_workload() {
         Ok(())
     };
     let error = explore_script("put a 1; sync a; mv a b", check).await.unwrap_err();
-    says(error, &["at the end of the workload", r#"lost the rename of "a" to "b""#]);
+    says(error, &["at the end of the workload", &lost_rename("a", "b")]);
 }
 
 #[peer_test]
@@ -466,9 +476,8 @@ async fn leaks_and_injects_in_vain() -> peer::Result {
 
 #[peer_test]
 async fn the_caveats_and_leaks_of_a_check_are_printed() {
-    run(&mut driven!("leaks_and_injects_in_vain")).passed().says(&[
-        "in a check of the exploration",
-        "met no sync",
-        "leaked",
-    ]);
+    let text = run(&mut driven!("leaks_and_injects_in_vain")).passed().text();
+    says(&text, &["in a check of the exploration"]);
+    assert_ne!(lines_like(&text, Doubt::NoSync(ANY.into())), 0, "{text}");
+    says(&text, &[wording::LEAKED]);
 }

@@ -1,6 +1,7 @@
 //! What the report of a failed test says about disks.
 
 use peer::prelude::*;
+use support::outcomes::failed_result;
 use support::{driven, run, says};
 
 use crate::shell::after;
@@ -78,7 +79,7 @@ async fn crashes_before_a_power_loss(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_power_loss_hides_no_crash() {
-    run(&mut driven!("crashes_before_a_power_loss")).failed().says(&["FAILED (crashed)"]);
+    assert_eq!(failed_result(&mut driven!("crashes_before_a_power_loss"))["verdict"], "crashed");
 }
 
 #[peer_test]

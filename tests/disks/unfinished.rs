@@ -48,7 +48,7 @@ async fn changes_during_a_sync_are_not_saved() -> peer::Result {
 #[peer_test]
 async fn a_step_completes_exactly_one_sync() -> peer::Result {
     let shell = after("true").await;
-    says(shell.disk().step().await.unwrap_err(), &["step", "`hold_syncs` was not called"]);
+    says(shell.disk().step().await.unwrap_err(), &["step", "`hold_syncs`"]);
     shell.disk().hold_syncs().await?;
     shell.input("while :; do put a 1; sync a; done\n")?;
     for _ in 0..100 {

@@ -115,6 +115,6 @@ async fn a_node_ends_with_its_connection() -> peer::Result {
 
 #[peer_test]
 async fn a_start_that_cannot_work_says_why() {
-    says(ct_peer!(options().exec("false")).await.unwrap_err(), &["exit status 1"]);
+    says(ct_peer!(options().exec("false")).await.unwrap_err(), &[&Reason::Exited(1).to_string()]);
     says(ct_peer!(options().on(Host::ssh("localhost"))).await.unwrap_err(), &["only nodes on this machine"]);
 }

@@ -127,11 +127,11 @@ async fn what_a_node_prints_is_its_output() -> peer::Result {
 async fn a_call_that_ends_the_node_says_so() -> peer::Result {
     for node in nodes().await? {
         let error = node.eval::<()>("erlang:halt(7)").await.unwrap_err();
-        assert!(error.is_noconnection() && error.to_string().contains("exit status 7"), "{error}");
+        assert!(error.is_noconnection() && error.to_string().contains(&Reason::Exited(7).to_string()), "{error}");
     }
     for node in nodes().await? {
         let error = node.apply::<(), _>("erlang", "halt", (7,)).await.unwrap_err();
-        assert!(error.is_noconnection() && error.to_string().contains("exit status 7"), "{error}");
+        assert!(error.is_noconnection() && error.to_string().contains(&Reason::Exited(7).to_string()), "{error}");
     }
     Ok(())
 }

@@ -94,7 +94,7 @@ fn examples() -> Vec<String> {
 
 fn clusters_move_to(placement: &str, set: impl Fn(&mut Command) -> &mut Command) {
     run(set(&mut placed("by_address", placement))).passed().says(&[" 1 passed"]);
-    let hint = ["Connection refused", "the peer's host has its own 127.0.0.1", "from `Peer::addr`"];
+    let hint = ["Connection refused", "`Peer::addr`"];
     run(set(&mut placed("by_loopback", placement))).failed().says(&hint);
     for example in examples() {
         let ran = run(set(command(example).env("PEER_PLACEMENT", placement))).passed();
@@ -116,7 +116,7 @@ async fn clusters_move_to_two_ssh_hosts() -> peer::Result {
 
     let peer = ct_peer!({ on: one.host("hu") }).await?;
     let error = peer.call(wait_for_others, ()).timeout(SHORT).await.unwrap_err();
-    says(error, &[&format!("other hosts reach the peer at {}", one.address)]);
+    says(error, &[&format!("the peer's host has its own 127.0.0.1; other hosts reach the peer at {}", one.address)]);
     Ok(peer.stop().await?)
 }
 

@@ -186,11 +186,8 @@ pub(crate) fn reports_begin_with_the_line(parts: &[String]) {
     let source = include_str!("checks.rs");
     let line = |mark: &str| source.lines().position(|line| line.ends_with(&format!("// <- {mark}"))).unwrap() + 1;
     let cases = [
-        (
-            "blocks",
-            format!("still runs `hosts::checks::driven::lock_twice`, at tests/hosts/checks.rs:{}:", line("blocked")),
-        ),
-        ("panics", format!("panicked at tests/hosts/checks.rs:{}:", line("panics"))),
+        ("blocks", format!("`hosts::checks::driven::lock_twice`, at tests/hosts/checks.rs:{}:", line("blocked"))),
+        ("panics", format!("tests/hosts/checks.rs:{}:", line("panics"))),
     ];
     for (test, says) in cases {
         let mut command = command(std::env::current_exe().unwrap());

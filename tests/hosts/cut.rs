@@ -32,7 +32,8 @@ async fn a_stop_does_not_succeed_over_a_cut() -> peer::Result {
     let peer = ct_peer!({ on: sshd.host("hu") }).await?;
     sshd.cut();
     let error = peer.stop().await.unwrap_err();
-    says(error, &["lost the connection to host ssh:hu@sshd"]);
-    assert!(matches!(peer.gone().await, Reason::HostLost(_)));
+    let reason = peer.gone().await;
+    assert!(matches!(reason, Reason::HostLost(_)), "{reason}");
+    says(error, &[&Reason::HostLost("ssh:hu@sshd".to_owned()).to_string()]);
     Ok(())
 }

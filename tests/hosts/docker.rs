@@ -205,7 +205,7 @@ mod in_docker {
         // The newest container comes first.
         assert_eq!(left.len(), 2);
         for (ran, name) in [killed, passed.passed()].iter().zip(left) {
-            ran.says(&[&format!("cannot remove container {name}: "), ".missing", "run `docker rm --force --volumes "]);
+            ran.says(&[&format!("container {name}: "), ".missing", "run `docker rm --force --volumes "]);
         }
         Ok(())
     }
@@ -215,7 +215,7 @@ mod in_docker {
         let lost = "export DOCKER_HOST=unix://$0.missing";
         // The guard kills the first two commands after 10 s each.
         let hangs = "{ mkdir $0.1 || mkdir $0.2; } 2>/dev/null && exec sleep 100";
-        for (fault, words) in [(lost, "cannot remove container"), (hangs, "has timed out, and continues")] {
+        for (fault, words) in [(lost, kills::NOT_REMOVED), (hangs, "has timed out, and continues")] {
             let path = wrap("docker", &format!("if test -e $0.ran; then {fault}; fi; test $1 != run || touch $0.ran"))?;
             let mut command = drive("failures::driven", &image.name(), &["--network=none"]);
             run(command.env("PATH", path)).passed().says(&[words]);

@@ -3,6 +3,7 @@
 use std::process::Command;
 
 use peer::prelude::*;
+use support::outcomes::failed_result;
 use support::sshd::Sshd;
 use support::*;
 
@@ -10,8 +11,11 @@ use crate::docker::Image;
 use crate::survivors::{drive, host_of_variables};
 
 /// The verdict of a test whose node may start a moment later.
-pub(crate) const INFRASTRUCTURE: &str = "driven ... FAILED (infrastructure)";
-pub(crate) const FAILED: &str = "driven ... FAILED\n";
+pub(crate) const INFRASTRUCTURE: &str = "infrastructure";
+pub(crate) const FAILED: &str = "failed";
+
+/// Only the hint tells that the error of an engine was taken for a missing image.
+pub(crate) const NO_IMAGE: &str = "check the name of the image";
 
 #[peer_test]
 #[ignore = "run by the tests of failures"]
@@ -20,11 +24,13 @@ async fn driven() -> peer::Result {
     Ok(())
 }
 
-/// Starts a node on the host, and checks what the report says.
-pub(crate) fn fails(host: &str, args: &[&str], says: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
-    let ran = run(set(&mut drive("failures::driven", host, args))).failed();
-    ran.says(&[&format!("cannot reach host `{host}`")]);
-    ran.says(says);
+/// Starts a node on the host. `expected` has the verdict, and then parts of the report.
+pub(crate) fn fails(host: &str, args: &[&str], expected: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
+    let result = failed_result(set(&mut drive("failures::driven", host, args)));
+    let report = result["stdout"].as_str().unwrap();
+    assert_eq!(result["verdict"], expected[0], "{report}");
+    says(report, &[&format!("`{host}`")]);
+    says(report, &expected[1..]);
 }
 
 fn as_it_is(command: &mut Command) -> &mut Command {
@@ -38,7 +44,10 @@ async fn ssh() -> peer::Result {
     let [host, f, config] = &*parts else { unreachable!() };
     let with = |more: &[&str], says: &[&str]| fails(host, &[&[&**f, config], more].concat(), says, as_it_is);
     let closed = peer::free_port()?.to_string();
-    with(&["-p", &closed], &[INFRASTRUCTURE, "Connection refused", "the host's server is running"]);
+    with(
+        &["-p", &closed],
+        &[INFRASTRUCTURE, "cannot reach host `", "Connection refused", "the host's server is running"],
+    );
     fails("ssh:none@sshd", &[f, config], &[FAILED, "Permission denied (", "`ssh-agent`"], as_it_is);
     with(&["-o", "UserKnownHostsFile=/none"], &[FAILED, "Host key verification failed", "connect once by hand"]);
     let changed = peer::priv_dir()?.join("known_hosts");
@@ -65,13 +74,8 @@ async fn a_host_that_says_nothing() -> peer::Result {
 async fn docker() -> peer::Result {
     let image = Image::empty()?;
     let name = image.name();
-    fails(
-        "docker:localhost:1/none-such",
-        &[],
-        &[FAILED, "Unable to find image", "check the name of the image"],
-        as_it_is,
-    );
-    let says = [INFRASTRUCTURE, "Cannot connect to the Docker daemon", "start the Docker daemon"];
+    fails("docker:localhost:1/none-such", &[], &[FAILED, "Unable to find image", NO_IMAGE], as_it_is);
+    let says = [INFRASTRUCTURE, "Cannot connect to the Docker daemon", "DOCKER_HOST"];
     fails(&name, &[], &says, |command| command.env("DOCKER_HOST", "unix:///none"));
     fails(&name, &["-t"], &[FAILED, "TTY", "remove `-t`"], as_it_is);
     fails(&name, &["--network=none-such"], &[FAILED, "network none-such not found"], as_it_is);
@@ -96,7 +100,7 @@ async fn a_launcher_that_prints_for_ever() -> peer::Result {
     for _ in 0..100 {
         other.call(crate::checks::pid, ()).await?;
     }
-    says(failed.await?.unwrap_err(), &["ended: exit status 7"]);
+    says(failed.await?.unwrap_err(), &[&format!("ended: {}", Reason::Exited(7))]);
     Ok(())
 }
 

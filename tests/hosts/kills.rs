@@ -13,6 +13,9 @@ use support::*;
 
 use crate::survivors::{host_of_variables, select};
 
+/// Begins the line about a container, a pod or a job that is left. Nothing else reports it for a killed origin.
+pub(crate) const NOT_REMOVED: &str = "cannot remove";
+
 const STARTED: &str = "the node has started";
 
 pub(crate) fn seeded() -> StdRng {
@@ -88,7 +91,7 @@ pub(crate) async fn nothing_remains(
         let origin = Origin::spawn(host, args, &set)?;
         pass(start.mul_f64(random.random())).await;
         let ran = origin.kill();
-        assert!(ran.code.is_none() && !ran.stderr.contains("cannot remove"), "{}", ran.text());
+        assert!(ran.code.is_none() && !ran.stderr.contains(NOT_REMOVED), "{}", ran.text());
     }
     // No event says that nothing more is being created.
     pass(Duration::from_secs(3)).await;

@@ -135,7 +135,7 @@ mod in_kubernetes {
         let template = cluster.template("labels: {peer: stays}", BUSYBOX)?;
         let ran = run(drive("failures::driven", &template, &[]).env("PATH", path));
         says(cluster.kubectl(&["delete", "pods", "--selector=peer=stays", "--now", "--wait=false"]), &["deleted"]);
-        ran.passed().says(&["cannot remove pod peer-", "expired", "run `kubectl delete pod --namespace=default peer-"]);
+        ran.passed().says(&["pod peer-", "expired", "run `kubectl delete pod --namespace=default peer-"]);
         Ok(())
     }
 

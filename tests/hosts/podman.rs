@@ -5,7 +5,7 @@ use support::installed::installed;
 use support::*;
 
 use crate::docker::Image;
-use crate::failures::{FAILED, fails};
+use crate::failures::{FAILED, NO_IMAGE, fails};
 use crate::kills;
 use crate::survivors::drive;
 
@@ -30,7 +30,7 @@ mod in_podman {
 
     #[peer_test]
     async fn a_missing_image_has_its_hint() {
-        fails("podman:localhost:1/none-such", &ARGS, &[FAILED, "check the name of the image"], |command| command);
+        fails("podman:localhost:1/none-such", &ARGS, &[FAILED, NO_IMAGE], |command| command);
     }
 
     #[peer_test(timetrap = "5m")]

@@ -62,7 +62,8 @@ async fn a_bundle_has_the_files_of_a_host() -> peer::Result {
     let mut test = command(std::env::current_exe()?);
     test.args(["--ignored", "prefix::driven_files"]).env("PEER_DUMP_DIR", priv_dir()?).env("TMPDIR", priv_dir()?);
     let text = run(&mut test).failed().text();
-    let page = Path::new(text.lines().find_map(|line| line.strip_prefix("its bundle: ")).ok_or(&*text)?);
+    let line = text.lines().find(|line| line.ends_with("/index.html")).ok_or(&*text)?;
+    let page = Path::new(line.trim_start_matches(|it| it != '/'));
     let files = fs::read_dir(page.with_file_name("host-files"))?.next().ok_or("no node")??.path();
     assert_eq!(fs::read_to_string(files.join("data/a%3Ab"))?, "7\n");
     assert!(fs::read_to_string(files.join("db.log"))?.ends_with("\n300000\n"));

@@ -15,8 +15,8 @@ async fn readiness_is_checked_at_the_host() -> peer::Result {
 
     // The probe runs in the directory of the program, also before the first spawn.
     let peer = there(Ready::Probe(("test", ["-e", "started"]))).await?;
-    says(peer.restart().await.unwrap_err(), &["an earlier server"]);
-    says(refused(there(Ready::Probe("true"))).await, &["an earlier server"]);
+    says(peer.restart().await.unwrap_err(), &[wording::EARLIER_SERVER]);
+    says(refused(there(Ready::Probe("true"))).await, &[wording::EARLIER_SERVER]);
 
     let received = Arc::new(Mutex::new(None));
     let shared = Arc::clone(&received);
@@ -26,6 +26,6 @@ async fn readiness_is_checked_at_the_host() -> peer::Result {
     let port = peer::free_port()?;
     let earlier = TcpListener::bind((peer.ip(), port))?;
     let error = refused(there(Ready::Http(format!("localhost:{port}")))).await;
-    says(error, &[&format!("already listens on {}", earlier.local_addr()?)]);
+    says(error, &[&format!("{} {}", wording::ALREADY_LISTENS, earlier.local_addr()?)]);
     Ok(())
 }

@@ -34,10 +34,7 @@ async fn keeps_host_and_data(host: Host, seeds: &Folder) -> peer::Result<Peer> {
     let (node, ip) = (peer.node(), peer.ip());
     peer.call(use_data, ()).await?;
     peer.restart_with(StartOptions::new().arg("--join").files(&files)).await?;
-    says(
-        last_words(&peer).await,
-        &["did not copy `data`: the peer's directory already has", "did not copy `marker`: the file was"],
-    );
+    says(last_words(&peer).await, &["`files`", "`data`", "`marker`"]);
     peer.restart().await?;
     assert_eq!((peer.node(), peer.ip()), (node, ip));
     assert_eq!(peer.call(arguments, ()).await?, ["--join"]);
@@ -55,7 +52,7 @@ async fn a_restart_and_a_new_start_keep_the_data_on_a_host() -> peer::Result {
     old.stop().await?;
     let new = peer::start_link(old.options().clone()).await?;
     assert_eq!(new.call(read, ("data".to_owned(),)).await?.as_deref(), Some("rows"));
-    says(last_words(&new).await, &["did not copy `data`"]);
+    says(last_words(&new).await, &["`files`", "`data`"]);
     // This host is the same machine, so the name is taken here, too.
     assert!(refused(ct_peer!({ name: new.name(), on: Host::here() })).await.is_name_in_use());
     Ok(())

@@ -127,7 +127,7 @@ mod in_slurm {
     async fn a_failed_cancellation_is_reported(slurm: &Slurm) -> peer::Result {
         let path = wrap("scancel", "set -- --none-such")?;
         let origin = Origin::spawn("srun", &[], |it| it.env("SLURM_CONF", slurm.configuration()).env("PATH", &path))?;
-        origin.started().kill().says(&["cannot remove job peer-", "--none-such", "run `scancel --name=peer-"]);
+        origin.started().kill().says(&["job peer-", "--none-such", "run `scancel --name=peer-"]);
         Ok(())
     }
 
@@ -148,7 +148,9 @@ mod in_slurm {
         let mut command = drive("failures::driven", "srun", &args);
         command.env("SLURM_CONF", slurm.configuration());
         let words = [crate::failures::INFRASTRUCTURE, "within 2s", "queued and waiting", "PEER_HOST_TIMEOUT"];
-        run(command.env("PEER_HOST_TIMEOUT", "2 S")).failed().says(&words);
+        crate::failures::fails("srun", &args, &words, |it| {
+            it.env("SLURM_CONF", slurm.configuration()).env("PEER_HOST_TIMEOUT", "2 S")
+        });
         let refused = run(command.env("PEER_HOST_TIMEOUT", "soon"));
         assert_eq!(refused.code, Some(2));
         refused.says(&["PEER_HOST_TIMEOUT is `soon`"]);

@@ -3,7 +3,8 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, driven, run, says};
+use support::outcomes::{ANY, lines_like};
+use support::{DEADLINE, SHORT, driven, run};
 
 use crate::servers::sh;
 
@@ -18,7 +19,7 @@ async fn eventually_waits_for_a_call_to_return_true(nodes: Nodes) -> peer::Resul
     assert!(eventually(DEADLINE, || nodes[0].call(is_leader, ())).await?);
     assert!(eventually(DEADLINE, || tokio::time::timeout(DEADLINE, nodes[0].call(is_leader, ()))).await??);
     let never = eventually(SHORT, async || Ok::<_, String>(Err::<(), _>("refused"))).await;
-    says(never.unwrap_err(), &["no success within"]);
+    assert!(never.unwrap_err().is_timeout());
     Ok(())
 }
 
@@ -44,6 +45,8 @@ async fn nothing_found() -> peer::Result {
 #[peer_test]
 fn none_inside_ok_ends_the_wait_with_a_warning() {
     let text = run(&mut driven!("nothing_found")).passed().text();
-    says(&text, &["`eventually` at tests/incidents/answers.rs", "`Ready::Check`, the closure at"]);
+    for wait in ["`eventually`", "`Ready::Check`"] {
+        assert_eq!(lines_like(&text, format!("{wait}{ANY}tests/incidents/answers.rs")), 1, "{text}");
+    }
     assert_eq!(text.matches("accepted `Ok(None)`").count(), 2, "{text}");
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use support::{Ran, root};
+use support::{Ran, root, wording};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum IncidentVerdict {
@@ -43,9 +43,11 @@ pub(crate) fn mistake(ran: &Ran, expected: &IncidentVerdict, is_strict: bool, ev
             is_strict && text.contains(evidence) && text.contains(&format!("\"{kind}\""))
         }
         (IncidentVerdict::Fails, Some(101)) => {
-            let is_it =
-                |line: &str| line.contains(evidence) && (line.contains("went down") || line.contains("did not stop"));
-            text.lines().any(is_it) && !text.contains("strict mode")
+            let is_it = |line: &str| {
+                line.contains(evidence) && (line.contains(wording::WENT_DOWN) || line.contains(wording::FAILED_STOP))
+            };
+            // Only the hint of a forbidden warning names this type.
+            text.lines().any(is_it) && !text.contains("peer::Warning")
         }
         _ => false,
     };

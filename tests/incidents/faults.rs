@@ -6,7 +6,9 @@ use std::future::{pending, ready};
 use peer::history::{History, Lists, Registers, Step, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, driven, run, says};
+use peer_runtime::diag::caveat::Doubt;
+use support::outcomes::is_crash_under_nemesis;
+use support::{DEADLINE, SHORT, driven, run, says, wording};
 
 use crate::servers::sh;
 use crate::strict::{is_silent, panic_in_background};
@@ -34,8 +36,8 @@ async fn panic_under_faults(nodes: Nodes) -> peer::Result {
 fn a_strict_nemesis_stops_at_the_first_panic() {
     run(&mut driven!("panic_under_faults")).failed().says(&[
         "the nemesis failed",
-        "panicked at",
-        "allow = [\"panic\"]",
+        "tests/incidents/strict.rs",
+        &peer::Warning::hint(&[peer::Warning::Panic]),
     ]);
 }
 
@@ -65,8 +67,11 @@ async fn a_node_that_leaves_must_not_crash() -> peer::Result {
     )
     .await?;
     let leave = Fault::custom("leave", async |node| Ok(node.signal(Signal::Hup)?), async |_| Ok(())).stops_node();
-    let failure = playing(&[node], "custom leave 0 for 0s").faults([leave]).run(Duration::ZERO, pending()).await;
-    says(failure.unwrap_err(), &["went down by itself: killed by signal 11"]);
+    let failure = playing(std::slice::from_ref(&node), "custom leave 0 for 0s")
+        .faults([leave])
+        .run(Duration::ZERO, pending())
+        .await;
+    is_crash_under_nemesis(&failure.unwrap_err(), &node, &Reason::Killed(11));
     Ok(())
 }
 
@@ -88,7 +93,7 @@ async fn broken_by_a_kill(answers_reads: bool) -> peer::Result<String> {
 
 #[tokio::test]
 async fn a_plain_test_requires_recovery() -> peer::Result {
-    says(broken_by_a_kill(false).await?, &["no operation succeeded", "after `kill 0 for 1ms` had ended"]);
+    says(broken_by_a_kill(false).await?, &[wording::NO_SUCCESS, "`kill 0 for 1ms`"]);
     Ok(())
 }
 
@@ -116,7 +121,9 @@ async fn plain_history() -> peer::Result {
 #[peer_test]
 fn a_plain_test_heals_its_peers_and_must_check_its_history() {
     is_silent(&run(driven!("plain_history").env("CHECKS", "1")));
-    run(&mut driven!("plain_history")).passed().says(&["a history was never checked"]);
+    run(&mut driven!("plain_history"))
+        .passed()
+        .says(&[&Doubt::UncheckedHistory { was_checked_before: false }.to_string()]);
 }
 
 #[peer_test]

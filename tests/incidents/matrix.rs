@@ -23,7 +23,11 @@ const CHILD: &str = "A child";
 const SANITIZER: &str = "A sanitizer";
 
 /// A way to misbehave, the text that names the incident, and its row for each of the `REQUESTS`.
-type Case = (&'static str, &'static str, [&'static str; 4]);
+type Case<'a> = (&'a str, &'a str, [&'a str; 4]);
+
+fn exited(status: i32) -> String {
+    Reason::Exited(status).to_string()
+}
 
 #[peer_test]
 #[ignore = "other tests run it"]
@@ -32,7 +36,7 @@ fn program() {
 }
 
 /// Runs each case with each request. A warning is also tried in strict mode, once.
-fn check(test: &str, server: &[PathBuf], cases: &[Case]) {
+fn check(test: &str, server: &[PathBuf], cases: &[Case<'_>]) {
     let server: Vec<_> = server.iter().map(|word| word.to_str().unwrap()).collect();
     let mut mistakes = Vec::new();
     for (way, evidence, rows) in cases {
@@ -57,10 +61,10 @@ fn a_c_server() {
     let cases = [
         ("h", "", [REQUESTED; 4]),
         ("c", "SIGSEGV", [CRASH; 4]),
-        ("0", "exit status 0", [FINISHED; 4]),
+        ("0", &exited(0), [FINISHED; 4]),
         ("a", "SIGABRT", [SIGNAL_IN_STOP, SIGNAL_IN_STOP, FINAL_STOP, REQUESTED]),
         ("s", "SIGSEGV", [SIGNAL_IN_STOP, SIGNAL_IN_STOP, SIGNAL_IN_STOP, REQUESTED]),
-        ("x", "exit status 3", [UNUSUAL_STOP, UNUSUAL_STOP, UNUSUAL_STOP, REQUESTED]),
+        ("x", &exited(3), [UNUSUAL_STOP, UNUSUAL_STOP, UNUSUAL_STOP, REQUESTED]),
         ("w Segmentation fault", "Segmentation fault", [CHILD; 4]),
     ];
     check("program", &[servers::c("")], &cases);
@@ -90,9 +94,9 @@ fn python() {
         ("e RuntimeError: no", "RuntimeError: no quorum", [ANNOUNCED; 4]),
         // A kill does not wait for a busy process, so it may come before the announcement.
         ("d", "RuntimeError: no quorum", [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
-        ("m", "exit status 1", [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
+        ("m", &exited(1), [ANNOUNCED, ANNOUNCED, ANNOUNCED, ""]),
         // At the end of the test, this is a warning or a failure, depending on when the process exits.
-        ("q", "exit status 3", [CRASH, CRASH, "", ""]),
+        ("q", &exited(3), [CRASH, CRASH, "", ""]),
         ("t", "RuntimeError: no quorum", [SURVIVED; 4]),
     ];
     check("program", &servers::python(), &cases);
@@ -139,7 +143,7 @@ fn node(nodes: Nodes) {
 
 #[peer_test(timetrap = "5m")]
 fn a_rust_node() {
-    check("node", &[], &[("halt", "exit status 3", [ANNOUNCED; 4]), ("abort in a hook", "SIGABRT", [ANNOUNCED; 4])]);
+    check("node", &[], &[("halt", &exited(3), [ANNOUNCED; 4]), ("abort in a hook", "SIGABRT", [ANNOUNCED; 4])]);
 }
 
 #[peer_test]

@@ -7,6 +7,7 @@ use std::sync::OnceLock;
 use std::task::Poll;
 
 use peer::prelude::*;
+use support::outcomes::{ANY, lines_like};
 use support::{DEADLINE, Ran, command, driven, example, run};
 
 use crate::book::{IncidentVerdict, mistake};
@@ -88,7 +89,7 @@ fn check(scope: impl Fn() -> Command, crash: &IncidentVerdict, stops_peers: bool
     let warns = |kind: &str| IncidentVerdict::Warns(kind.to_owned());
     let while_running =
         [("c", "SIGSEGV", crash.clone()), ("w Segmentation fault", "Segmentation fault", warns("child"))];
-    let in_stop = [("s", "SIGSEGV", crash.clone()), ("x", "exit status 3", warns("stop"))];
+    let in_stop = [("s", "SIGSEGV", crash.clone()), ("x", &Reason::Exited(3).to_string(), warns("stop"))];
     for (way, evidence, expected) in while_running.into_iter().chain(in_stop.into_iter().filter(|_| stops_peers)) {
         for is_strict in [false, true].into_iter().filter(|is_strict| !is_strict || expected != IncidentVerdict::Fails)
         {
@@ -163,9 +164,17 @@ fn run_both(first: &str, second: &str, is_strict: bool) -> Ran {
     run(driven!(first).arg(support::test_name(module_path!(), second)).env("PEER_STRICT", is_strict.to_string()))
 }
 
+/// Asserts that both tests passed, and that one line of `peer` about `incident` then failed the run.
+#[track_caller]
+fn fails_after_its_tests(ran: Ran, incident: &str) {
+    let ran = ran.failed();
+    ran.says(&["2 passed; 0 failed"]);
+    assert_eq!(lines_like(&ran.stderr, format!("[peer] `{ANY}{incident}")), 1, "{}", ran.text());
+}
+
 #[peer_test]
 fn the_settings_of_the_test_that_starts_a_static_end_with_that_test() {
-    run_both("sharing::a_lenient_start", "sharing::the_panic", true).failed().says(&["no quorum; no test expected"]);
+    fails_after_its_tests(run_both("sharing::a_lenient_start", "sharing::the_panic", true), "no quorum");
     run_both("sharing::a_strict_start", "sharing::the_panic", false).passed().says(&["no quorum"]);
 }
 
@@ -192,8 +201,8 @@ mod unusual {
 #[peer_test]
 fn the_test_that_starts_a_static_can_allow_only_its_last_stop() {
     is_silent(&run(driven!("unusual::a_lenient_start").env("PEER_STRICT", "1")));
-    let text = run_both("unusual::a_lenient_start", "unusual::the_restart", true).failed().text();
-    assert_eq!(text.matches("no test expected this").count(), 1, "{text}");
+    let ran = run_both("unusual::a_lenient_start", "unusual::the_restart", true);
+    fails_after_its_tests(ran, &Reason::Exited(3).to_string());
 }
 
 /// A static that waits at a barrier when its test ends, and panics about that only during a later test.
@@ -254,7 +263,7 @@ fn a_panic_about_a_barrier_of_an_ended_test_is_silent() {
 #[peer_test]
 fn a_panic_about_a_wait_that_began_after_the_test_is_not_silent() {
     for start in ["abandoned::a_start", "abandoned::a_quiet_start"] {
-        run_both(start, "abandoned::the_late_wait", true).failed().says(&["has ended", "no test expected this"]);
+        fails_after_its_tests(run_both(start, "abandoned::the_late_wait", true), "`late`");
     }
 }
 

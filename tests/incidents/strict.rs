@@ -81,7 +81,13 @@ mod sharing {
 fn a_warning_fails_a_strict_test_and_says_how_to_allow_it() {
     for test in ["strict", "group::inheriting", "sharing::strict"] {
         let ran = run(driven!(test).env("NEXTEST_EXECUTION_MODE", "process-per-test")).failed();
-        ran.says(&["panicked at tests/incidents/strict.rs", "allow = [\"panic\"]", "peer::Warning::Panic"]);
+        ran.says(&[
+            "tests/incidents/strict.rs",
+            "no quorum",
+            "strict mode",
+            "allow = [\"panic\"]",
+            "peer::Warning::Panic",
+        ]);
         // The group fails, so only these words lead to the test.
         let names_test = ran.text().contains("during the strict test `strict::sharing::strict`, `");
         assert_eq!(names_test, test == "sharing::strict", "{}", ran.text());
@@ -135,10 +141,16 @@ async fn unexpected_ends(nodes: Nodes) -> peer::Result {
 #[peer_test]
 fn an_end_that_the_test_did_not_really_expect_is_a_warning() {
     let text = run(&mut driven!("unexpected_ends")).passed().text();
-    says(&text, &["(SIGBUS); the test learned only that the start had failed", "exit status 4: up; the test neither"]);
+    says(
+        &text,
+        &[
+            "(SIGBUS); the test learned only that the start had failed",
+            &format!("{}: up; the test neither", Reason::Exited(4)),
+        ],
+    );
     says(&text, &["` panicked at tests/incidents/strict.rs", "no quorum (at least 2 times)"]);
     assert_eq!(text.matches("(SIGSEGV); the test tried to end it in another way").count(), 2, "{text}");
-    says(&text, &["exit status 139; the test tried to end it in another way"]);
+    says(&text, &[&format!("{}; the test tried to end it in another way", Reason::Exited(139))]);
 }
 
 #[peer_test]
@@ -161,5 +173,5 @@ fn a_look_that_failed_is_a_warning() {
 #[peer_test]
 async fn a_line_of_a_program_is_never_taken_for_a_note() {
     let start = ct_peer!(sh("echo up; echo '[peer] ERROR cannot open the log'; exit 3").ready(Ready::Line("never")));
-    says(start.await.unwrap_err(), &["exit status 3: [peer] ERROR cannot open the log"]);
+    says(start.await.unwrap_err(), &[&format!("{}: [peer] ERROR cannot open the log", Reason::Exited(3))]);
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use peer::prelude::*;
-use support::{Lifeline, hold, run, says, signal};
+use support::{Lifeline, hold, run, says, signal, wording};
 
 /// Starts a daemon and returns its pid. The daemon leaves the node's process group, session and environment, loses its
 /// parent, and holds no descriptor of the node.
@@ -233,7 +233,7 @@ async fn driven_nested() -> peer::Result {
 #[test]
 fn the_peers_of_a_node_end_with_it_and_are_not_left_behind() {
     let ran = run(&mut driven!("driven_nested")).passed();
-    assert!(!ran.text().contains("leaked"), "{}", ran.text());
+    assert!(!ran.text().contains(wording::LEAKED), "{}", ran.text());
 }
 
 /// The targets of the descriptors that are open in a node.

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use peer::prelude::*;
+use support::outcomes::failed_summary;
 use support::*;
 
 /// The rank of this node, once the test has set it.
@@ -68,6 +69,7 @@ async fn driven_member(_nodes: Nodes) {}
 
 #[test]
 fn a_member_that_does_not_start_fails_the_test() {
-    let ran = run(&mut driven!("driven_member")).failed();
-    ran.says(&["`nodes::driven_member` failed at tests/it/nodes.rs:", "no quorum"]);
+    let summary = failed_summary(&mut driven!("driven_member"));
+    says(&summary["location"], &["tests/it/nodes.rs:"]);
+    says(&summary["cause"], &["no quorum"]);
 }

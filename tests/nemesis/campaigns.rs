@@ -2,10 +2,11 @@
 
 use std::process::Command;
 
+use peer::history::{History, KeyValue, Verdict};
 use peer::prelude::*;
 use serde_json::{Value, json};
 use support::campaigns::{an_interrupt_leaves_the_summary, summary};
-use support::dumps::{bundles, dumping, remove_kept};
+use support::dumps::{bundles, dumping, remove_kept, text};
 use support::runs::start;
 use support::suite::executable;
 use support::{Folder, run, says, until, without_harness};
@@ -32,7 +33,7 @@ async fn rounds_run_side_by_side_and_each_cause_keeps_one_bundle() {
     for runner in BOTH {
         let folder = Folder::new();
         let ran = run(campaign(runner, "1h", &folder).arg("two_causes").env("PEER_SHRINK", "off")).failed();
-        ran.says(&["2 findings in 3 failed rounds", " of a campaign", "its summary: "]);
+        ran.says(&["2 findings in 3 failed rounds", " of a campaign", "its summary: ", "has a new finding: "]);
         let (_, summary) = summary(&folder).unwrap();
         let count = |cause| {
             let has_cause = |finding: &&Value| finding["cause"].as_str().unwrap().contains(cause);
@@ -51,7 +52,10 @@ async fn rounds_run_side_by_side_and_each_cause_keeps_one_bundle() {
 async fn a_retry_gets_the_campaign_and_a_vacuous_round_only_warns() {
     let folder = Folder::new();
     let ran = run(campaign("suite_network_stock", "1h", &folder).arg("unlucky").env("PEER_JOBS", "1")).passed();
-    ran.says(&["round 2 of the campaign was inconclusive: the history has no operations", "3 rounds, 0 findings"]);
+    let Verdict::Vacuous(why) = History::<KeyValue>::new().verdict() else { panic!("an empty history is vacuous") };
+    ran.says(&[&format!("round 2 of the campaign was inconclusive: {why}")]);
+    let (_, summary) = summary(&folder).unwrap();
+    assert_eq!(json!([summary["rounds"], summary["findings"]]), json!([3, []]));
 }
 
 #[peer_test(weight = 2, timetrap = "off")]
@@ -83,5 +87,8 @@ async fn a_campaign_learns_a_trigger_from_the_log() {
     };
     until("a trigger", async || summary(&folder).is_some_and(|(_, summary)| has_learned(&summary))).await;
     run.terminate();
-    says(run.ended().stderr, &["the campaign stopped after", "0 findings"]);
+    says(run.ended().stderr, &["the campaign stopped after", "of 1h: "]);
+    let (directory, summary) = summary(&folder).unwrap();
+    assert_eq!(summary["findings"], json!([]));
+    says(text(directory.join("index.html")), &["stopped after"]);
 }

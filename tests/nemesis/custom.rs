@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use support::dumps::{bundles, dumping, text};
+use support::outcomes::{faults_in, is_crash_under_nemesis};
 use support::{Folder, SHORT, driven, run, says, sum};
 
 use crate::faults::{idle, playing};
@@ -97,10 +98,9 @@ async fn a_crash_is_excused_only_during_a_fault_that_stops_the_node(nodes: Nodes
     };
     let nemesis = playing(&nodes, "custom leave 0 for 1ms\ncustom compact 0 for 1h");
     let nemesis = nemesis.faults([exit("leave", 7).stops_node(), exit("compact", 8)]);
-    says(
-        nemesis.run(Duration::ZERO, pending()).await.unwrap_err(),
-        &["went down by itself: exit status 8", "if `custom compact` is meant to take its node down"],
-    );
+    let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
+    is_crash_under_nemesis(&failure, &nodes[0], &Reason::Exited(8));
+    says(failure, &["if `custom compact` is meant to take its node down"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -124,7 +124,7 @@ async fn a_hang_names_the_fault(nodes: Nodes) {
     let fault = Fault::custom("leave", async |_| Ok(()), async |_| pending().await);
     let nemesis = playing(&nodes, "start pause 0 for 9ms\ncustom leave 0 for 1ms").faults([fault]).recovery(SHORT);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["`end` of `custom leave 0 for 1ms`", "did not return within"]);
+    says(failure, &["`end`", "`custom leave 0 for 1ms`", "did not return within"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -156,13 +156,14 @@ async fn needs_an_overlap(nodes: Nodes) -> peer::Result {
 #[peer_test(weight = 2)]
 async fn an_overlap_with_a_custom_fault_is_shrunk_and_replayed() {
     let [first, again] = [(); 2].map(|()| Folder::new());
-    run(dumping(driven!("needs_an_overlap"), &first).env("PEER_SHRINK", "10m")).failed().says(&["shrunk to 2 faults"]);
+    run(dumping(driven!("needs_an_overlap"), &first).env("PEER_SHRINK", "10m")).failed();
     let [(bundle, _)] = bundles(&first);
     let shrunk = "peer schedule 3\nwait 1ms\nstart kill 0 for 5ms\nwait 0ns\ncustom compact 0 for 5ms\n";
     says(text(bundle.join("shrunk.txt")), &[shrunk]);
+    assert_eq!(faults_in(bundle.join("shrunk.txt")), ["kill", "custom"]);
     says(text(bundle.join("timeline.jsonl")), &["nodes[0]: noise", "nodes[0]: compact"]);
     let replay = run(dumping(driven!("needs_an_overlap"), &again).env("PEER_NEMESIS", bundle.join("shrunk.txt")));
-    replay.failed().says(&["injected 2 of 2 faults", "it is down"]);
+    replay.failed().says(&["`custom compact 0 for 5ms`", "it is down"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -190,7 +191,7 @@ async fn a_crash_of_the_process_that_rejoins_is_not_excused(nodes: Nodes) {
     };
     let leave = Fault::custom("leave", async |node| Ok(node.stop().await?), rejoin).stops_node();
     let failure = playing(&nodes, "custom leave 0 for 1ms").faults([leave]).run(Duration::ZERO, pending()).await;
-    says(failure.unwrap_err(), &["went down by itself: exit status 101"]);
+    is_crash_under_nemesis(&failure.unwrap_err(), &nodes[0], &Reason::Exited(101));
 }
 
 #[peer_test]
@@ -205,7 +206,8 @@ async fn a_restart_that_spawns_no_process_after_an_excused_exit_fails_the_run() 
     let leave = Fault::custom("leave", begin, async move |_| Ok(std::fs::remove_dir(&directory)?)).stops_node();
     let nemesis = Nemesis::new(&nodes).schedule("peer schedule 3\ncustom leave 0 for 1ms\nend");
     let failure = nemesis.faults([leave]).run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["could not heal `custom leave 0 for 1ms`", "cannot enter its directory"]);
+    assert!(failure.error().downcast_ref::<peer::Error>().is_some_and(peer::Error::is_boot_failed), "{failure}");
+    says(failure, &["`custom leave 0 for 1ms`", "cannot enter its directory"]);
     Ok(())
 }
 
@@ -227,5 +229,5 @@ async fn leaves_late(nodes: Nodes) -> peer::Result {
 async fn an_exit_that_is_excused_after_its_fault_is_named() {
     run(&mut driven!("leaves_late"))
         .passed()
-        .says(&["went down after `custom leave 0 for 1ms` had ended (exit status 7)"]);
+        .says(&[&format!("went down after `custom leave 0 for 1ms` had ended ({})", Reason::Exited(7))]);
 }

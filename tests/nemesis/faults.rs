@@ -6,7 +6,8 @@ use std::future::{pending, ready};
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, kill_yourself, says, sum};
+use support::outcomes::is_stall;
+use support::{DEADLINE, SHORT, kill_yourself, says, sum, wording};
 
 pub(crate) fn playing<'a>(nodes: &[Peer], lines: &str) -> Nemesis<'a> {
     Nemesis::new(nodes).schedule(format!("peer schedule 1\n{lines}\nend"))
@@ -27,7 +28,7 @@ pub(crate) fn server(script: &str) -> StartOptions {
 async fn a_failed_restart_names_its_fault_first() -> peer::Result {
     let nodes = [ct_peer!(server("mkdir once || exit 3")).await?];
     let failure = playing(&nodes, "kill 0 for 1ms").run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure.to_string().lines().next().unwrap(), &["could not heal `kill 0 for 1ms`: starting peer"]);
+    says(failure.to_string().lines().next().unwrap(), &["could not heal `kill 0 for 1ms`: ", nodes[0].name()]);
     assert!(failure.error().downcast_ref().is_some_and(peer::Error::is_boot_failed));
     Ok(())
 }
@@ -88,7 +89,7 @@ async fn a_cluster_that_does_not_recover_fails(nodes: Nodes) {
     });
     let nemesis = playing(&nodes, "kill 0 for 1ms").recovery(Duration::from_secs(2));
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
-    says(failure, &["no operation succeeded within 2s, after `kill 0 for 1ms`", "no quorum"]);
+    is_stall(&failure, &[wording::NO_SUCCESS, " within 2s, after `kill 0 for 1ms` had ended", "no quorum"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -97,10 +98,7 @@ async fn without_progress_faults_follow_each_other_and_only_the_end_needs_a_succ
     let workload =
         history.clients(1, async |client| _ = client.read("x", ready(Err::<Option<u64>, _>("no quorum"))).await);
     let nemesis = playing(&nodes, "pause 0 for 1ms\nkill 0 for 2ms").progress(0).recovery(SHORT);
-    says(
-        nemesis.run(Duration::ZERO, workload).await.unwrap_err(),
-        &["no operation succeeded", "after `kill 0 for 2ms`"],
-    );
+    is_stall(&nemesis.run(Duration::ZERO, workload).await.unwrap_err(), &["no quorum", "`kill 0 for 2ms`"]);
 }
 
 #[peer_test]
@@ -135,7 +133,7 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
     let with = |fault| Nemesis::new(&nodes).faults([Fault::pause(), fault]);
     for (nemesis, why) in [
         (with(Fault::isolate()), "the fault `isolate`: add `network`"),
-        (with(Fault::power_off()), "add `disks`"),
+        (with(Fault::power_off()), "`disks`"),
         (with(Fault::kill().of("leader")), "there is no role `leader`"),
         (with(Fault::kill().of("old leader")), "cannot be a role"),
         (with(Fault::kill().of_any(3)), "cannot hit 3 of 2 nodes"),
@@ -144,7 +142,7 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         (with(Fault::ring()), "the fault `ring`: add `network`"),
         (with(Fault::ring().of_any(2)), "it takes no target"),
         (with(Fault::kill().stops_node()), "only `Fault::custom(..)` takes `stops_node()`"),
-        (with(Fault::kill()).beside([Fault::power_off()]), "add `disks`"),
+        (with(Fault::kill()).beside([Fault::power_off()]), "`disks`"),
         (with(Fault::flip_bit("*")), "has no directory of its own; add `own_dirs`"),
         (with(Fault::truncate("../*")), "the fault `truncate \"../*\"`: the pattern must stay in the node's directory"),
         (playing(&nodes, "flip_bit 1 /tmp/* 0 for 1s"), "line 2, `flip_bit 1 /tmp/* 0 for 1s`: the pattern must stay"),
@@ -153,7 +151,7 @@ async fn mistakes_are_refused_before_the_workload_starts(nodes: Nodes) {
         (with(idle("a\nb")), "cannot be the name of a custom fault"),
         (with(Fault::slow(1.0)), "the share must be above 0 and below 1"),
         (with(Fault::kill().when(" ")), "cannot be the text of a trigger"),
-        (with(Fault::kill().when_synced("wal/*")), "add `disks`"),
+        (with(Fault::kill().when_synced("wal/*")), "`disks`"),
         (with(Fault::kill().after(SHORT..SHORT)), "`after(..)` needs `when(..)`"),
         (playing(&nodes, "kill 0 for 1s where leader is 0"), "there is no role `leader`"),
         (playing(&nodes, "kill it for 1s"), "`it` is the node of an event"),

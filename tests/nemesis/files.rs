@@ -6,7 +6,9 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
+use support::outcomes::{faults_in, is_crash_under_nemesis};
 use support::{Folder, driven, run, says, sum};
 
 use crate::faults::{playing, server};
@@ -92,7 +94,8 @@ async fn a_later_crash_names_the_damage() -> peer::Result {
     );
     let nemesis = playing(&nodes, "truncate 1 data 0 for 1ms\ncustom read 0 for 1h").faults([read]);
     let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["went down by itself", "after `truncate 1 \"data\" 0 for 1ms` had damaged", "from 5 to"]);
+    is_crash_under_nemesis(&failure, &nodes[0], &Reason::Killed(9));
+    says(failure, &["after `truncate 1 \"data\" 0 for 1ms` had damaged", "from 5 to"]);
     Ok(())
 }
 
@@ -108,8 +111,10 @@ async fn the_report_names_the_fault_the_file_and_the_bit() {
     let folder = Folder::new();
     let ran = run(dumping(driven!("refuses_a_damaged_file"), &folder).env("PEER_SHRINK", "10m")).failed();
     let flipped = "flipped bit 0 of byte 3 in \"data\" (5 bytes)";
-    ran.says(&["could not heal `flip_bit 1 \"data\" 0 for 1ms`: starting peer", flipped, "shrunk to 1 fault"]);
-    let [(bundle, _)] = bundles(&folder);
+    ran.says(&[flipped]);
+    let [(bundle, summary)] = bundles(&folder);
+    says(summary["headline"].as_str().unwrap(), &["`flip_bit 1 \"data\" 0 for 1ms`", &Reason::Exited(3).to_string()]);
+    assert_eq!(faults_in(bundle.join("shrunk.txt")), ["flip_bit"]);
     says(text(bundle.join("timeline.jsonl")), &["flip_bit (flipped bit"]);
 }
 
@@ -123,5 +128,5 @@ async fn only_one_node_has_the_file(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_line_of_a_schedule_that_damaged_nothing_is_named() {
     let ran = run(&mut driven!("only_one_node_has_the_file")).passed();
-    ran.says(&["`flip_bit 1 \"data\" 1 for 1ms` of the nemesis never ran"]);
+    ran.says(&[&Doubt::FaultIdle("flip_bit 1 \"data\" 1 for 1ms".into()).to_string()]);
 }

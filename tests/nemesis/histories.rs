@@ -20,6 +20,13 @@ pub(crate) fn explanation<C: Checker>(history: &History<C>) -> Vec<String> {
     lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
 
+/// Asserts that the check fails because the history is vacuous, with all of `parts` in its explanation.
+async fn is_vacuous<C: Checker>(history: &History<C>, parts: &[&str]) {
+    let Verdict::Vacuous(why) = history.verdict() else { panic!("{:?}", history.verdict()) };
+    says(&why, parts);
+    says(history.check().await.unwrap_err(), &Vec::from_iter(why.lines()));
+}
+
 #[peer_test]
 async fn a_stale_read_is_explained_by_three_operations() {
     let history = History::<Registers<u64>>::new();
@@ -30,13 +37,14 @@ async fn a_stale_read_is_explained_by_three_operations() {
     }
     history.client(1).read("x", reply(Some(98))).await;
     let expected = [
-        "key \"x\" is not linearizable",
-        "3 of its 201 operations:",
         "client 0 write 98 the last write of that value",
         "client 0 write 99 the last acknowledged change",
         "client 1 read → 98 impossible",
     ];
-    assert_eq!(explanation(&history), expected);
+    let lines = explanation(&history);
+    assert_eq!(lines[0], "key \"x\" is not linearizable");
+    says(&lines[1], &["3", "201"]);
+    assert_eq!(lines[2..], expected);
     assert_eq!(history.check().await.unwrap_err().location().line(), line!());
 }
 
@@ -51,7 +59,7 @@ async fn an_unknown_write_may_take_effect_late_but_a_failed_one_never() {
     [Empty, Value(2), Value(1)].into_iter().for_each(|output| client.invoke("x", Read).ok(output));
     assert_eq!(history.verdict(), Verdict::Valid);
     client.invoke("x", Read).ok(Value(3));
-    assert_eq!(explanation(&history)[4], "client 0 write 3 (failed: refused) the last write of that value");
+    says(&explanation(&history)[4], &["client 0 write 3", "refused"]);
 }
 
 #[peer_test]
@@ -74,9 +82,10 @@ async fn a_set_neither_loses_nor_invents_elements() -> peer::Result {
     client.add("s", 1, reply(())).await;
     client.add("s", 2, ready(Err("reset"))).await;
     client.invoke("s", SetInput::Add(3)).fail("full");
-    says(history.check().await.unwrap_err(), &["undecided", "no read succeeded after the last add"]);
+    assert!(matches!(history.verdict(), Verdict::Undecided(_)));
+    says(history.check().await.unwrap_err(), &["history.finally"]);
     client.read("s", reply(vec![2])).await;
-    assert_eq!(explanation(&history)[0], "key \"s\" lost 1 of 1 acknowledged elements");
+    says(&explanation(&history)[2], &["client 0 add 1"]);
     client.read("s", reply(vec![2, 1, 1])).await;
     history.check().await?;
     client.read("s", reply(vec![1, 3, 4])).await;
@@ -111,7 +120,8 @@ async fn a_search_past_a_limit_fails_as_undecided() {
     let (small, short) = (History::new().memory_limit(1 << 20), History::new().time_limit(Duration::from_millis(50)));
     for (history, limit) in [(small, "`memory_limit`"), (short, "`time_limit`")] {
         impossible_pop(&history, "hard", 30);
-        says(history.check().await.unwrap_err(), &["key \"hard\" is undecided", limit]);
+        assert!(matches!(history.verdict(), Verdict::Undecided(_)));
+        says(history.check().await.unwrap_err(), &["\"hard\"", limit]);
     }
 }
 
@@ -145,19 +155,19 @@ async fn a_hard_key_does_not_hide_a_wrong_reply() {
 #[peer_test]
 async fn a_history_with_hardly_any_success_fails() {
     let history = History::<Registers<u64>>::new();
-    says(history.check().await.unwrap_err(), &["no operations"]);
+    is_vacuous(&history, &[]).await;
     history.client(0).invoke("x", Read).ok(Empty);
     (0..29).for_each(|_| history.client(0).invoke("x", Read).unknown("404"));
-    says(history.check().await.unwrap_err(), &["1 of 30 operations succeeded", "read (unknown: 404)"]);
+    is_vacuous(&history, &["30", "404"]).await;
     (0..100).for_each(|value| history.client(0).invoke("x", Write(value)).ok(Done));
-    says(history.check().await.unwrap_err(), &["1 of 30 operations of one kind succeeded"]);
+    is_vacuous(&history, &["30 operations of one kind"]).await;
 }
 
 #[peer_test]
 async fn a_history_without_a_read_fails() {
     let history = History::<Registers<u64>>::new();
     history.client(0).write("x", 1, reply(())).await;
-    says(history.check().await.unwrap_err(), &["no read succeeded"]);
+    is_vacuous(&history, &[]).await;
 }
 
 /// Its input is a tuple, so all operations have one discriminant. Adding 0 reads.
@@ -183,9 +193,9 @@ async fn a_model_whose_reads_fail_proves_nothing() {
     let history = History::<Counter>::new();
     (0..100).for_each(|_| history.client(0).invoke("x", (1,)).ok(None));
     history.client(0).invoke("x", (0,)).unknown("timed out");
-    says(history.check().await.unwrap_err(), &["no read succeeded"]);
+    is_vacuous(&history, &[]).await;
     history.client(0).invoke("x", (0,)).ok(Some(100));
     assert_eq!(history.verdict(), Verdict::Valid);
     (0..30).for_each(|_| history.client(0).invoke("x", (0,)).unknown("timed out"));
-    says(history.check().await.unwrap_err(), &["1 of 32 operations of one kind"]);
+    is_vacuous(&history, &[" 32 "]).await;
 }

@@ -7,6 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
+use support::outcomes::{ANY, is_stall, lines_like};
 use support::{SHORT, driven, run, says, sum};
 use tokio::sync::Notify;
 
@@ -98,7 +100,7 @@ async fn a_role_may_be_vacant_until_the_other_fault_ends(nodes: Nodes) -> peer::
 async fn a_role_that_stays_vacant_after_an_overlap_fails(nodes: Nodes) {
     let nemesis = playing(&nodes, "start pause 0 for 9ms\nkill leader for 1ms").role("leader", || ready(None::<Peer>));
     let failure = nemesis.recovery(SHORT).run(Duration::ZERO, pending()).await.unwrap_err();
-    says(failure, &["no node had the role `leader`", "after `pause 0 for 9ms` had ended"]);
+    is_stall(&failure, &["`leader`", "`pause 0 for 9ms`"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -110,7 +112,7 @@ async fn clients_need_to_succeed_only_after_all_faults_have_ended(nodes: Nodes) 
     let nemesis = playing(&nodes, "start custom long 0 for 9ms\nkill 0 for 1ms\npause 0 for 1ms");
     let nemesis = nemesis.faults([idle("long")]).recovery(Duration::from_secs(2));
     let failure = nemesis.run(Duration::ZERO, workload).await.unwrap_err();
-    says(failure, &["after `custom long 0 for 9ms`, `kill 0 for 1ms` and `pause 0 for 1ms` had ended", "recovery"]);
+    is_stall(&failure, &["`custom long 0 for 9ms`", "`kill 0 for 1ms`", "`pause 0 for 1ms`", "Nemesis::recovery"]);
 }
 
 #[peer_test(nodes = 2)]
@@ -160,8 +162,8 @@ async fn three_lanes(nodes: Nodes) -> peer::Result {
 #[peer_test]
 async fn a_lane_that_never_overlapped_is_named() {
     let report = run(&mut driven!("three_lanes")).passed().text();
-    says(&report, &["the lane of the nemesis with `custom alone` never overlapped"]);
-    assert_eq!(report.matches("never overlapped").count(), 1, "{report}");
+    says(&report, &[&Doubt::LaneAlone("`custom alone`".into()).to_string()]);
+    assert_eq!(lines_like(&report, Doubt::LaneAlone(ANY.into())), 1, "{report}");
 }
 
 static EACH_HANGS: AtomicBool = AtomicBool::new(false);

@@ -76,7 +76,7 @@ async fn write_skew(_nodes: Nodes) -> peer::Result {
 async fn the_page_draws_the_cycle_of_write_skew_and_the_charts_of_each_history() {
     let page = Page::of("page::write_skew");
     let found = page.inspect(&Browser::DESKTOP, "cycle");
-    says(&found["heading"], &["G2-item (write skew)"]);
+    says(&found["heading"], &["G2-item", page.summary["violation"].as_str().unwrap()]);
     assert_eq!(found["arrows"], page.summary["cycle"]);
     assert_eq!(column(&found["arrows"], "kind"), json!(["rw", "rw"]));
     assert_eq!(found["collisions"], json!([]));
@@ -100,7 +100,8 @@ async fn the_page_draws_the_counterexample_under_the_fault() {
     assert_eq!(marks.len(), page.summary["counterexample"].as_array().unwrap().len());
     let red: Vec<_> = marks.iter().filter(|mark| mark["red"] == true).collect();
     assert_eq!(red.len(), 1, "{found:#}");
-    says(&red[0]["title"], &["client 0: get → ", "impossible"]);
+    let wrong = page.summary["counterexample"].as_array().unwrap().iter().find(|row| row["kind"] == "wrong").unwrap();
+    says(red[0]["title"].as_str().unwrap(), &["client 0: get → ", wrong["note"].as_str().unwrap()]);
 }
 
 #[peer_test(weight = 2, timetrap = "2m")]

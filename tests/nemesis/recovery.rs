@@ -5,9 +5,11 @@ use std::future::{pending, ready};
 
 use peer::history::{History, Model, Registers};
 use peer::prelude::*;
+use support::outcomes::is_stall;
 use support::{SHORT, driven, run, says, until};
 
 use crate::faults::playing;
+use crate::histories::explanation;
 
 #[peer_test(nodes = 1)]
 #[ignore = "other tests run it"]
@@ -35,9 +37,9 @@ async fn a_stall_checks_the_history(nodes: Nodes) {
     history.client(0).write("x", 1, ready(Ok::<_, String>(()))).await;
     history.client(0).read("x", ready(Ok::<_, String>(None))).await;
     let nemesis = playing(&nodes, "kill leader for 1ms").role("leader", || ready(None::<Peer>)).recovery(SHORT);
-    let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err().to_string();
-    says(&failure, &["no node had the role", "the history up to here is invalid", "not linearizable"]);
-    assert!(!failure.contains("Nemesis::recovery"), "{failure}");
+    let failure = nemesis.run(Duration::ZERO, pending()).await.unwrap_err();
+    is_stall(&failure, &["`leader`", "the history up to here is invalid", &explanation(&history)[0]]);
+    assert!(!failure.to_string().contains("Nemesis::recovery"), "{failure}");
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
@@ -57,7 +59,7 @@ async fn a_stall_is_reported_although_the_model_hangs(nodes: Nodes) {
     let history = History::<Hangs>::new();
     history.client(0).call("x", (), ready(Ok::<_, String>(()))).await;
     let nemesis = playing(&nodes, "kill leader for 1ms").role("leader", || ready(None::<Peer>)).recovery(SHORT);
-    says(nemesis.run(Duration::ZERO, pending()).await.unwrap_err(), &["no node had the role"]);
+    is_stall(&nemesis.run(Duration::ZERO, pending()).await.unwrap_err(), &["`leader`"]);
 }
 
 #[peer_test(nodes = 1)]

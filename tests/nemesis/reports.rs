@@ -5,13 +5,18 @@ use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use peer::history::{History, KeyValue, Verdict};
+use peer::history::{History, KeyValue};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
 use support::dumps::{bundles, dumping, text};
+use support::outcomes::{failed_summary, faults_in};
 use support::{DEADLINE, Folder, Ran, driven, run, says};
 
 use crate::faults::playing;
+use crate::histories::explanation;
+
+/// Outside a campaign, no file says how often a shrunk schedule has failed.
+pub(crate) const ALWAYS_FAILED: &str = "which failed 10 of 10 runs";
 
 #[remote]
 fn append(key: String, value: String) -> peer::Result<String> {
@@ -44,14 +49,15 @@ async fn forgetful(nodes: Nodes) -> peer::Result {
 struct Failed {
     ran: Ran,
     bundle: PathBuf,
+    summary: serde_json::Value,
     _folder: Folder,
 }
 
 fn fail(variables: &[(&str, &str)]) -> Failed {
     let folder = Folder::new();
     let ran = run(dumping(driven!("forgetful"), &folder).envs(variables.iter().copied())).failed();
-    let [(bundle, _)] = bundles(&folder);
-    Failed { ran, bundle, _folder: folder }
+    let [(bundle, summary)] = bundles(&folder);
+    Failed { ran, bundle, summary, _folder: folder }
 }
 
 impl Failed {
@@ -65,12 +71,11 @@ impl Failed {
 #[peer_test(weight = 2)]
 async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
     let first = fail(&[]);
-    first.ran.says(&[
-        "failed at tests/nemesis/reports.rs:",
-        "missing from the reply",
-        "--ignored --exact reports::forgetful",
-    ]);
-    assert!(matches!(History::<KeyValue>::load(first.bundle.join("history.bin"))?.verdict(), Verdict::Invalid(_)));
+    first.ran.says(&["--ignored --exact reports::forgetful"]);
+    says(&first.summary["location"], &["tests/nemesis/reports.rs:"]);
+    let loaded = History::<KeyValue>::load(first.bundle.join("history.bin"))?;
+    let report = first.ran.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
+    explanation(&loaded).iter().for_each(|line| says(&report, &[line]));
     first.ran.says(&[&format!("played.txt PEER_SEED={} ", first.suggests("PEER_SEED"))]);
     says(text(first.bundle.join("history.txt")), &["client 1  \"x\"  append \"<b>\""]);
     let [drawn, played] = ["schedule.txt", "played.txt"].map(|file| first.bundle.join(file));
@@ -91,8 +96,10 @@ async fn shrinking_leaves_the_fault_that_matters() {
     let failed = fail(&[("PEER_SHRINK", "10m")]);
     let report = failed.ran.text();
     says(report.lines().find(|line| line.contains("shrinking:")).expect(&report), &["0 faults, try 1 of 3: passed"]);
-    says(&report, &["shrunk to 1 fault, which failed 10 of 10 runs\n    kill all for", "1 failed"]);
-    fail(&[("PEER_NEMESIS", failed.suggests("PEER_NEMESIS"))]).ran.says(&["injected 1 of 1 fault", "not linearizable"]);
+    says(&report, &[&format!("shrunk to 1 fault, {ALWAYS_FAILED}\n    kill all for"), "1 failed"]);
+    let replayed = fail(&[("PEER_NEMESIS", failed.suggests("PEER_NEMESIS"))]);
+    replayed.ran.says(&["injected 1 of 1 fault"]);
+    assert_eq!(replayed.summary["violation"].as_str().unwrap(), failed.summary["violation"]);
 }
 
 #[remote]
@@ -119,8 +126,9 @@ async fn one_cause_at_two_lines(nodes: Nodes) -> peer::Result {
 async fn shrinking_compares_first_causes_and_keeps_another_failure() {
     let folder = Folder::new();
     let ran = run(dumping(driven!("one_cause_at_two_lines"), &folder).env("PEER_SHRINK", "10m")).failed();
-    ran.says(&["1 fault (`kill 0 for 1ms`), try 1 of 3: failed\n", "shrunk to 1 fault, which failed 10 of 10 runs"]);
-    let [(other, summary), _] = bundles(&folder);
+    ran.says(&["`kill 0 for 1ms`", ALWAYS_FAILED]);
+    let [(other, summary), (bundle, _)] = bundles(&folder);
+    assert_eq!(faults_in(bundle.join("shrunk.txt")), ["kill"]);
     says(&summary["cause"], &["nothing was restarted"]);
     let line = ran.stderr.lines().find(|line| line.contains("the other failure: ")).expect(&ran.stderr);
     says(line, &["nothing was restarted", other.to_str().unwrap()]);
@@ -137,9 +145,9 @@ async fn panics_after_an_error() -> peer::Result {
 
 #[peer_test]
 async fn a_panic_that_ends_a_strict_run_is_its_cause() {
-    let folder = Folder::new();
-    let report = run(&mut dumping(driven!("panics_after_an_error"), &folder)).failed().stdout;
-    assert!(report.contains("panicked at src/log.rs:7:1") && !report.contains("unknown"), "{report}");
+    let summary = failed_summary(&mut driven!("panics_after_an_error"));
+    says(&summary["headline"], &["src/log.rs:7:1"]);
+    assert_ne!(summary["first_cause"]["class"], "unknown", "{summary}");
 }
 
 #[peer_test(nodes = 1, repeat = 3)]

@@ -67,21 +67,23 @@ async fn logs_keep_their_option_and_their_final_reads() -> peer::Result {
     history.client(0).append("y", 9, reply(Some(1))).await;
     let records = |rank, key: &str| if key == "x" { vec![(1, 7), (2, 7), (3, 8)] } else { vec![(1, 9); rank] };
     history.finally(2, async |client, key| client.read(key, reply(records(client.rank(), key))).await).await?;
-    says(&explanation(&history)[0], &["key \"y\" lost 1"]);
+    let lines = explanation(&history);
+    assert!(lines[0].contains("\"y\"") && lines[2].contains("append 9"), "{lines:?}");
     is_the_same_when_loaded(&history, "log.bin")
 }
 
 #[peer_test]
 async fn other_files_are_refused() -> peer::Result {
     let (path, whole) = (priv_dir()?.join("saved"), std::fs::read(root().join("tests/nemesis/pinned/key_value.bin"))?);
-    for (bytes, why) in [
-        (&b"0.1s client 0"[..], "not a saved history"),
-        (b"peer history 3\n", "version"),
-        (&whole[..whole.len() - 1], "damaged"),
-        (&std::fs::read(root().join("tests/nemesis/pinned/set.bin"))?, "another checker"),
-    ] {
+    for (bytes, why) in [(&b"0.1s client 0"[..], "not a saved history"), (b"peer history 3\n", "version")] {
         std::fs::write(&path, bytes)?;
         says(History::<KeyValue>::load(&path).unwrap_err(), &[&path.display().to_string(), why]);
+    }
+    for bytes in [&whole[..whole.len() - 1], &std::fs::read(root().join("tests/nemesis/pinned/set.bin"))?] {
+        std::fs::write(&path, bytes)?;
+        let error = History::<KeyValue>::load(&path).unwrap_err();
+        assert_eq!(error.kind(), std::io::ErrorKind::InvalidData);
+        says(error, &[&path.display().to_string()]);
     }
     Ok(())
 }

@@ -4,10 +4,14 @@ use std::future::{pending, ready};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
+use support::campaigns::summary;
 use support::dumps::{bundles, dumping, text};
+use support::outcomes::faults_in;
 use support::{Folder, driven, run, says, until};
 
 use crate::faults::{idle, playing, server};
+use crate::reports::ALWAYS_FAILED;
 
 /// Three nodes that print their input.
 async fn echoes() -> peer::Result<Vec<Peer>> {
@@ -72,8 +76,9 @@ async fn fragile_after_a_restart() -> peer::Result {
 async fn a_triggered_fault_is_recorded_replayed_and_shrunk() {
     let folder = Folder::new();
     let ran = run(dumping(driven!("fragile_after_a_restart"), &folder).env("PEER_SHRINK", "10m")).failed();
-    ran.says(&["kill (after it printed \"boot 2\")", "injected 4 of 5 faults", "which failed 10 of 10 runs"]);
+    ran.says(&["kill (after it printed \"boot 2\")", ALWAYS_FAILED]);
     let [(bundle, _)] = bundles(&folder);
+    assert_eq!(["played.txt", "schedule.txt"].map(|file| faults_in(bundle.join(file)).len()), [4, 5]);
     assert!(!text(bundle.join("played.txt")).contains("never"));
     let shrunk = "peer schedule 4\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
     assert_eq!(text(bundle.join("shrunk.txt")), shrunk);
@@ -89,16 +94,17 @@ async fn waits_in_vain(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
-    let warning = "the trigger `kill when \"compacting\"` of the nemesis never fired";
+    let warning = &Doubt::TriggerNotFired("kill when \"compacting\"".into()).to_string();
     for campaign in ["", "100ms"] {
-        let folder = Folder::new();
-        let test = |strict| {
-            run(dumping(driven!("waits_in_vain"), &folder).envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
+        let (lenient, strict) = (Folder::new(), Folder::new());
+        let test = |strict, folder| {
+            run(dumping(driven!("waits_in_vain"), folder).envs([("PEER_CAMPAIGN", campaign), ("PEER_STRICT", strict)]))
         };
-        let printed = test("off").passed().stderr;
+        let printed = test("off", &lenient).passed().stderr;
         assert_eq!(printed.matches(warning).count(), 1, "{printed}");
-        let ran = test("on").failed();
+        let ran = test("on", &strict).failed();
         says(&ran.stdout, &[warning]);
-        assert_eq!(ran.stderr.contains("1 finding"), !campaign.is_empty(), "{}", ran.stderr);
+        let findings = summary(&strict).map(|(_, summary)| summary["findings"].as_array().unwrap().len());
+        assert_eq!(findings, (!campaign.is_empty()).then_some(1), "{}", ran.stderr);
     }
 }

@@ -41,7 +41,9 @@ async fn the_final_phase_reads_every_key_through_every_client() -> peer::Result 
     history.finally(3, async |client, key| client.read(key, read(client.rank(), key)).await).await?;
     attempts.borrow_mut().sort();
     assert_eq!(*attempts.borrow(), ["0a", "0b", "0b", "1a", "1b", "1b", "2a", "2a", "2a", "2b", "2b"]);
-    says(&explanation(&history)[0], &["key \"b\" lost 1 of 1 acknowledged elements; the replicas of clients 0 and"]);
+    let lines = explanation(&history);
+    says(&lines[0], &["\"b\""]);
+    says(lines[2..].join("\n"), &["client 0 add 3", "client 0 read → []", "read → [3]"]);
 
     history.save(priv_dir()?.join("saved"))?;
     assert_eq!(explanation(&History::<Set<u64>>::load(priv_dir()?.join("saved"))?), explanation(&history));
@@ -54,7 +56,7 @@ async fn replicas_that_differ_in_an_unacknowledged_element_are_found() -> peer::
     history.client(0).add("s", 1, reply(())).await;
     history.client(0).add("s", 2, ready(Err("reset"))).await;
     history.finally(2, async |client, key| client.read(key, reply([1, 2][..=client.rank()].to_vec())).await).await?;
-    says(&explanation(&history)[0], &["lost 1 of the elements that reads had returned"]);
+    says(explanation(&history).join("\n"), &["client 1 read → [1, 2]", "client 0 read → [1]"]);
     Ok(())
 }
 
@@ -206,7 +208,7 @@ async fn doubtful() -> peer::Result {
 async fn a_pass_names_stale_and_silent_clients() {
     let output = run(&mut driven!("doubtful")).passed().text();
     says(&output, &["the last read of client 1 lacks 1 of the elements of key \"s\""]);
-    says(&output, &["client 1 had no success", "read (unknown: refused)"]);
+    says(&output, &["client 1 had no success", "refused"]);
     assert!(!output.contains("client 0") && !output.contains("client 2"), "{output}");
 }
 
@@ -259,10 +261,12 @@ async fn a_history_is_checked_although_its_test_failed_earlier() {
     let folder = Folder::new();
     let output = run(&mut dumping(driven!("fails_before_its_check"), &folder)).failed().text();
     let [(bundle, summary)] = bundles(&folder);
+    let violation = summary["violation"].as_str().unwrap();
     for report in [output, text(bundle.join("report.txt")), summary["cause"].as_str().unwrap().to_owned()] {
-        let first_paragraph = report.split_once("peer test `").unwrap().1.split("\n\n").next().unwrap();
-        says(first_paragraph, &["stalled", "`history.txt`, which is invalid so far", "is not linearizable"]);
-        assert_eq!(report.matches("is not linearizable").count(), 1, "{report}");
+        let first_paragraph =
+            report.split_once("`workloads::fails_before_its_check`").unwrap().1.split("\n\n").next().unwrap();
+        says(first_paragraph, &["stalled", "`history.txt`, which is invalid so far", violation]);
+        assert_eq!(report.matches(violation).count(), 1, "{report}");
     }
-    says(summary["violation"].as_str().unwrap(), &["is not linearizable"]);
+    says(violation, &["\"x\""]);
 }

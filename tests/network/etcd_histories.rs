@@ -104,6 +104,7 @@ async fn serializable_reads_are_stale(nodes: Nodes) -> peer::Result {
         ran = nemesis.run(Duration::from_secs(60), workload(&history, &nodes, true)) => ran?,
         found = eventually(peer::UNLIMITED, is_invalid) => found?,
     }
-    says(history.check().await.unwrap_err(), &["is not linearizable", "read → "]);
+    assert!(matches!(history.verdict(), Verdict::Invalid(_)));
+    says(history.check().await.unwrap_err(), &["read → "]);
     Ok(())
 }

@@ -5,6 +5,8 @@ use std::future::pending;
 use peer::Net;
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
+use support::outcomes::{ANY, lines_like};
 use support::{driven, run};
 
 #[peer_test(nodes = 4, network, allow = ["fault"])]
@@ -29,9 +31,10 @@ async fn silent(nodes: Nodes) -> peer::Result {
 async fn a_fault_that_another_one_has_silenced_counts_as_not_run() {
     let ran = run(&mut driven!("silent")).passed();
     ran.says(&[
-        "`isolate: nodes[0]` met no traffic",
-        "`isolate 1 for 1ms` of the nemesis never ran",
-        "injected 2 faults",
+        &Doubt::NoTraffic("isolate: nodes[0]".into()).to_string(),
+        &Doubt::FaultIdle("isolate 1 for 1ms".into()).to_string(),
     ]);
-    assert_eq!(ran.stderr.matches("met no traffic").count(), 1, "{}", ran.stderr);
+    // The count of the nemesis leaves that fault out.
+    assert_eq!(lines_like(&ran.stderr, format!("nemesis {ANY} 2 ")), 1, "{}", ran.stderr);
+    assert_eq!(lines_like(&ran.stderr, Doubt::NoTraffic(ANY.into())), 1, "{}", ran.stderr);
 }

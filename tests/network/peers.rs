@@ -92,13 +92,13 @@ async fn readiness_is_checked_at_the_endpoint(net: Net) -> peer::Result {
     node.call(listen, ("0.0.0.0:7000".into(),)).await?;
     says(
         ct_peer!(beside().ready(Ready::Tcp(7000))).await.unwrap_err(),
-        &[&format!("already listens on {endpoint}:7000")],
+        &[&format!("{} {endpoint}:7000", wording::ALREADY_LISTENS)],
     );
 
     let connects = Ready::CheckIp(async |ip| tokio::net::TcpStream::connect((ip, 7000)).await);
     for (ready, said) in [
-        (Ready::Http("localhost:7000"), &*format!("already listens on {endpoint}:7000")),
-        (connects, "an earlier server"),
+        (Ready::Http("localhost:7000"), &*format!("{} {endpoint}:7000", wording::ALREADY_LISTENS)),
+        (connects, wording::EARLIER_SERVER),
         (Ready::Http("n1:7000"), "write `localhost`"),
         (Ready::Unix("@db"), "an abstract socket in a `network`"),
     ] {

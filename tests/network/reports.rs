@@ -3,9 +3,11 @@
 use std::path::PathBuf;
 
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
 use serde_json::Value;
 use support::dumps::{bundles, dumping, text};
 use support::installed::installed;
+use support::outcomes::{ANY, lines_like};
 use support::suite::suite;
 use support::*;
 
@@ -30,9 +32,12 @@ async fn faults_and_frames_are_reported() {
     );
     says(
         &report,
-        &["to the end loss 50 %: nodes[1] <-> nodes[2]", "`cut: nodes[0] -> nodes[2], port 2380` met no traffic"],
+        &[
+            "to the end loss 50 %: nodes[1] <-> nodes[2]",
+            &Doubt::NoTraffic("cut: nodes[0] -> nodes[2], port 2380".into()).to_string(),
+        ],
     );
-    assert!(!report.contains("`isolate: nodes[0]` met no traffic"), "{report}");
+    assert!(!report.contains(&Doubt::NoTraffic("isolate: nodes[0]".into()).to_string()), "{report}");
     assert_eq!(text(bundle.join("network.txt")), text(fail("after_faults", &again).1.join("network.txt")));
 
     let timeline = text(bundle.join("timeline.jsonl"));
@@ -63,8 +68,9 @@ async fn a_flood_is_reported_as_overload() {
 async fn a_pass_notes_a_fault_without_traffic() {
     run(&mut suite("suite_network", &["passes_without_traffic"]))
         .passed()
-        .says(&["`isolate: nodes[0]` met no traffic"]);
-    run(&mut suite("suite_network", &["idle_fault_of_a_group"])).passed().says(&["port 2830` met no traffic"]);
+        .says(&[&Doubt::NoTraffic("isolate: nodes[0]".into()).to_string()]);
+    let text = run(&mut suite("suite_network", &["idle_fault_of_a_group"])).passed().text();
+    assert_ne!(lines_like(&text, Doubt::NoTraffic(format!("{ANY}port 2830"))), 0, "{text}");
 }
 
 #[peer_test(timetrap = "10m")]

@@ -29,7 +29,8 @@ fn inside(user_namespace: &std::path::Path) -> Vec<u32> {
 async fn no_process_and_no_namespace_remains() -> peer::Result {
     for round in 0..std::env::var("NETWORK_KILLS").map_or(Ok(12), |kills| kills.parse())? {
         let mut runner = Command::new(suite::executable("suite_network"));
-        let mut runner = without_harness(&mut runner).arg("runs_until_killed").stdout(Stdio::piped()).spawn()?;
+        let mut runner =
+            without_harness(&mut runner).args(["runs_until_killed", "--format=json"]).stdout(Stdio::piped()).spawn()?;
         let mut lines = BufReader::new(runner.stdout.take().unwrap()).lines().map(Result::unwrap);
         lines.by_ref().filter(|line| line == "step").nth(round % 4).unwrap();
         let (keeper, switch) = (below(runner.id(), "--peer-keeper"), below(runner.id(), "--peer-switch"));
@@ -43,7 +44,7 @@ async fn no_process_and_no_namespace_remains() -> peer::Result {
         let report = lines.collect::<Vec<_>>().join("\n");
         assert!(!runner.wait()?.success(), "{report}");
         if victim != runner.id() {
-            says(report, &["FAILED (infrastructure)", "the switch of the network"]);
+            says(report, &[r#""verdict":"infrastructure""#, "the switch of the network"]);
         }
         ended(keeper).await;
         until("the end of the namespaces", async || inside(&namespace).is_empty()).await;

@@ -9,6 +9,8 @@ use std::path::PathBuf;
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::{Doubt, Escalation};
+use support::outcomes::{ANY, lines_like};
 use support::{driven, run, until};
 
 /// Asserts that a driven test passes with exactly one line for each of these texts.
@@ -18,7 +20,7 @@ fn passes_with(test: &str, expected: &[&str]) {
     let lines: Vec<_> = text.lines().filter(|line| line.starts_with("[peer] `caveats::")).collect();
     assert_eq!(lines.len(), expected.len(), "{text}");
     for expected in expected {
-        assert!(lines.iter().any(|line| line.contains(expected)), "no `{expected}` in:\n{text}");
+        assert!(lines.iter().any(|line| lines_like(line, expected) == 1), "no `{expected}` in:\n{text}");
     }
 }
 
@@ -88,7 +90,7 @@ const SEED_OF_KILL_FIRST: u64 = 1;
 
 #[peer_test]
 async fn a_listed_fault_that_never_ran_is_named() {
-    passes_with("short_workload", &["the fault `pause nobody` of the nemesis never ran", "injected 1 fault"]);
+    passes_with("short_workload", &["the fault `pause nobody` of the nemesis never ran", "PEER_SEED=1"]);
 }
 
 /// Returns whether that succeeded.
@@ -148,7 +150,7 @@ async fn disk_faults_that_met_nothing_are_named() {
         exempt,
     ];
     passes_with("idle_disks", &idle);
-    passes_with("only_a_pid_file", &["the power losses affected no data file", "injected 1 fault"]);
+    passes_with("only_a_pid_file", &["the power losses affected no data file", &format!("nemesis{ANY}1")]);
 }
 
 #[peer_test]
@@ -164,5 +166,7 @@ async fn stubborn_servers() -> peer::Result {
 
 #[peer_test]
 async fn a_stop_that_needed_sigkill_is_named() {
-    passes_with("stubborn_servers", &["`first-", "did not stop within 1s, and was killed with SIGKILL"]);
+    let why = Escalation::Overdue(Duration::from_secs(1));
+    let killed = |name| Doubt::Killed { node: format!("{name}-{ANY}"), why, place: None }.to_string();
+    passes_with("stubborn_servers", &[&killed("first"), &killed("last")]);
 }

@@ -4,15 +4,17 @@ use std::future::{pending, ready};
 
 use peer::history::{History, RegisterInput, Registers};
 use peer::nemesis::Nemesis;
+use peer_runtime::diag::caveat::Doubt;
+use serde_json::Value;
 use std::path::Path;
+use support::outcomes::{ANY, failed_result, failed_summary, lines_like};
 
 use peer::prelude::*;
-use support::{DEADLINE, Ran, driven, run, sum};
+use support::{DEADLINE, Ran, driven, run, says, sum};
 
 use crate::subject::{Death, Kind, Subject, hang};
 
-const EXITED: &str = "` went down: exit status 3";
-const EXCUSED: &str = "the test learned of this exit only through a failed call or wait";
+const EXITED: Reason = Reason::Exited(3);
 
 async fn crashed_node() -> peer::Result<Peer> {
     let subject = Subject::start(Kind::Node, false).await?;
@@ -22,6 +24,15 @@ async fn crashed_node() -> peer::Result<Peer> {
 
 fn ran(test: &str) -> Ran {
     run(driven!(test).env("PEER_DUMP_DIR", "off"))
+}
+
+/// Asserts that a test or its hook has the verdict `crashed`, because of `count` exits. Returns the JSON result.
+#[track_caller]
+fn has_crashed(test: &str, reason: &Reason, count: usize) -> Value {
+    let result = failed_result(&mut driven!(test));
+    assert_eq!(result["verdict"], "crashed", "{result}");
+    assert_eq!(lines_like(result["cause"].as_str().unwrap(), reason), count, "{result}");
+    result
 }
 
 /// The handle of a hand-written harness.
@@ -46,9 +57,10 @@ async fn panics_before_its_drop() -> peer::Result {
 
 #[peer_test]
 async fn what_a_drop_learns_after_a_failure_leaves_the_crash_at_the_head_of_the_report() {
-    let text = ran("panics_before_its_drop").failed().text();
-    let (_, after) = text.split_once(EXITED).expect(&text);
-    support::says(after, &["later, peer test", "no reply"]);
+    let summary = failed_summary(&mut driven!("panics_before_its_drop"));
+    assert_eq!(summary["first_cause"]["class"], "proof", "{summary}");
+    says(&summary["first_cause"]["summary"], &[&EXITED.to_string()]);
+    says(&summary["cause"], &["no reply"]);
 }
 
 #[peer_test]
@@ -74,9 +86,7 @@ async fn records_errors_indirectly() -> peer::Result {
 
 #[peer_test]
 async fn no_error_in_a_history_excuses_a_crash() {
-    let text = ran("records_errors_indirectly").failed().stdout;
-    let (_, cause) = text.split_once("crashed unnoticed").expect(&text);
-    assert_eq!(cause.split("\n\n").next().unwrap().matches(EXITED).count(), 3, "{text}");
+    has_crashed("records_errors_indirectly", &EXITED, 3);
 }
 
 #[peer_test]
@@ -94,7 +104,8 @@ async fn calls_beside_a_history() -> peer::Result {
 
 #[peer_test]
 async fn a_failed_call_of_the_body_excuses_a_crash_while_a_history_records() {
-    assert_eq!(ran("calls_beside_a_history").passed().text().matches(EXCUSED).count(), 1);
+    let excused = "the test learned of this exit only through a failed call or wait";
+    assert_eq!(ran("calls_beside_a_history").passed().text().matches(excused).count(), 1);
 }
 
 #[peer_test]
@@ -108,7 +119,7 @@ async fn breaks_a_barrier_after_a_restart() -> peer::Result {
 
 #[peer_test]
 async fn an_observation_of_one_process_excuses_no_earlier_one() {
-    ran("breaks_a_barrier_after_a_restart").failed().says(&[EXITED]);
+    has_crashed("breaks_a_barrier_after_a_restart", &EXITED, 1);
 }
 
 #[remote]
@@ -129,7 +140,7 @@ async fn casts_a_barrier(nodes: Nodes) -> peer::Result {
 
 #[peer_test]
 async fn an_error_that_stays_in_a_node_excuses_no_crash() {
-    ran("casts_a_barrier").failed().says(&["crashed unnoticed", EXITED]);
+    has_crashed("casts_a_barrier", &EXITED, 1);
 }
 
 /// A program that exits with status 3 in its second boot, once the test has released `fifo`.
@@ -161,8 +172,9 @@ async fn awaits_a_restart() -> peer::Result {
 
 #[peer_test]
 async fn a_crash_during_a_restart_needs_an_observation() {
-    ran("drops_a_restart").failed().says(&["crashed unnoticed", EXITED]);
-    ran("awaits_a_restart").passed().says(&[EXITED, EXCUSED]);
+    has_crashed("drops_a_restart", &EXITED, 1);
+    let text = ran("awaits_a_restart").passed().text();
+    assert_eq!(lines_like(&text, format!("[peer] `consumed::awaits_a_restart`{ANY}{EXITED}")), 1, "{text}");
 }
 
 #[peer_group]
@@ -186,7 +198,7 @@ mod cleanup {
 
 #[peer_test]
 async fn an_error_in_an_end_hook_excuses_no_crash() {
-    ran("cleanup::ignores_its_node").failed().says(&["crashed unnoticed", EXITED]);
+    has_crashed("cleanup::ignores_its_node", &EXITED, 1);
 }
 
 #[peer_group]
@@ -207,7 +219,7 @@ mod shared {
 
 #[peer_test]
 async fn the_end_of_a_group_waits_for_a_crash_handler() {
-    ran("shared::ends_during_a_crash").failed().says(&["init_per_group", "went down: killed by signal 11"]);
+    says(&has_crashed("shared::ends_during_a_crash", &Reason::Killed(11), 1)["name"], &["init_per_group"]);
 }
 
 #[peer_group]
@@ -231,7 +243,8 @@ mod shared_history {
 
 #[peer_test]
 async fn the_history_of_a_group_consumes_errors_and_must_be_checked() {
-    ran("shared_history::records_by_hand").failed().says(&["crashed unnoticed", "a history was never checked"]);
+    has_crashed("shared_history::records_by_hand", &EXITED, 1);
+    ran("shared_history::records_by_hand").says(&[&Doubt::UncheckedHistory { was_checked_before: false }.to_string()]);
 }
 
 #[remote]
@@ -284,7 +297,9 @@ async fn no_fault_of_the_nemesis_hides_a_crash() {
         skip("the kernel refuses simulated disks");
     }
     for fault in ["kill", "power_off", "pause"] {
-        let ran = run(driven!("loses_power_during_a_crash").env("PEER_TEST_FAULT", fault).env("PEER_DUMP_DIR", "off"));
-        ran.failed().says(&["went down by itself: killed by signal 11"]);
+        let result = failed_result(driven!("loses_power_during_a_crash").env("PEER_TEST_FAULT", fault));
+        // The verdict would be `crashed` if the nemesis had returned `Ok`.
+        assert_eq!(result["verdict"], "failed", "{result}");
+        says(&result["cause"], &[&Reason::Killed(11).to_string()]);
     }
 }

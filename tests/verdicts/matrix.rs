@@ -8,7 +8,7 @@ use rand::rngs::Xoshiro256PlusPlus;
 use rand::seq::SliceRandom;
 use serde_json::Value;
 use support::installed::installed;
-use support::{driven, run, variable};
+use support::{driven, run, variable, wording};
 
 use crate::book::{self, OperationVerdict, Row};
 use crate::cell::{Cell, Context, TOLD, cells};
@@ -48,7 +48,7 @@ fn expected(cell: &Cell, was_told: bool, table: &[Row]) -> OperationVerdict {
 fn mistake(cell: &Cell, result: &Value, table: &[Row]) -> Option<String> {
     let comments: Vec<_> = result["comments"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
     let (reason, cause) = (cell.death.reason(cell.kind).to_string(), result["cause"].as_str().unwrap_or_default());
-    let names_crash = |text: &str| text.contains("went down") && text.contains(&reason);
+    let names_crash = |text: &str| text.contains(wording::WENT_DOWN) && text.contains(&reason);
     let verdict = match result["event"].as_str() {
         Some("ok") if comments.iter().any(|line| names_crash(line)) => Some(OperationVerdict::PassesWithLine),
         Some("ok") => Some(OperationVerdict::Passes),

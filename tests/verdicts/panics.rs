@@ -1,6 +1,7 @@
 //! No request hides a panic: it fails the test if it ends its process, and has a line otherwise.
 
 use peer::prelude::*;
+use support::outcomes::{ANY, lines_like};
 use support::{Ran, driven, run, variable};
 
 use crate::subject::{Death, Kind, Subject};
@@ -31,7 +32,7 @@ async fn a_panic_of_the_main_thread_is_a_crash_while_it_unwinds() {
     for kind in ["Exec", "Program"] {
         for request in REQUESTS {
             let ran = ran(kind, request).failed();
-            ran.says(&["exit status 101", "no quorum"]);
+            ran.says(&[&Reason::Exited(101).to_string(), "no quorum"]);
             // A kill is announced before it is known to have no effect.
             let text = ran.text();
             assert_eq!(text.contains("killed by `kill`"), text.contains("`kill` came too late"), "{text}");
@@ -42,6 +43,11 @@ async fn a_panic_of_the_main_thread_is_a_crash_while_it_unwinds() {
 #[peer_test]
 async fn a_panic_of_another_thread_keeps_its_line() {
     for request in REQUESTS {
-        ran("Node", request).passed().says(&["` panicked at tests/verdicts/dying.rs"]);
+        let text = ran("Node", request).passed().text();
+        assert_eq!(
+            lines_like(&text, format!("[peer] `panics::{ANY}tests/verdicts/dying.rs{ANY}no quorum")),
+            1,
+            "{text}"
+        );
     }
 }

@@ -76,9 +76,12 @@ async fn find_bug(nodes: &Nodes, fault: &str) -> peer::Result<String> {
     }
 }
 
+/// Each counterexample shows the read whose reply is wrong.
+const READ: &str = "get → ";
+
 #[rustfmt::skip]
 macro_rules! planted {
-    ($bug:ident, $fault:literal, $explanation:literal) => {
+    ($bug:ident, $fault:literal, $explanation:expr) => {
         #[peer_test(nodes = 3, network, disks, program = STORE, args = |node| arguments(node), ready = Ready::Line(READY),
             env = [("RAFT_BUG", stringify!($bug))], timetrap = "5m")]
         async fn $bug(nodes: Nodes) -> peer::Result {
@@ -89,16 +92,12 @@ macro_rules! planted {
     };
 }
 
-planted!(stale_read, "isolate leader for 4s", "is not linearizable");
-planted!(early_reply, "isolate leader for 3s", "is not linearizable");
-planted!(no_fsync, "power_off all for 100ms", "is not linearizable");
+planted!(stale_read, "isolate leader for 4s", READ);
+planted!(early_reply, "isolate leader for 3s", READ);
+planted!(no_fsync, "power_off all for 100ms", READ);
 planted!(applied_twice, "pause leader for 600ms", " times");
 // The wait arms the trigger again only after its fault. Otherwise it would cut off the successor, whose write shows the bug.
-planted!(
-    endless_lease,
-    "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms",
-    "is not linearizable"
-);
+planted!(endless_lease, "isolate it for 6s when \"leading in term\"\nisolate leader for 3s\nwait 1ms", READ);
 
 #[init_per_suite]
 async fn needs_networks() -> peer::Result {

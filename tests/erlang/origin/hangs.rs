@@ -43,7 +43,7 @@ async fn a_report_shows_the_erlang_stacks() -> peer::Result {
     report(0, "50").says(&["`Shop` monitors `Bank`, at lib/desk.ex:4", "`Shop` has 45 more monitors"]);
     for connection in 0..CONNECTIONS.len() {
         report(connection, "0").says(&[
-            "still runs `Desk::order`, at lib/desk.ex:5 in Desk.order/0",
+            "`Desk::order`, at lib/desk.ex:5 in Desk.order/0",
             "the call waits for `Shop`, at lib/desk.ex:4 in Desk.handle_call/3",
             "`Shop` waits for `Bank`, at lib/desk.ex:4",
             "`Bank` waits for `Shop`: a deadlock",

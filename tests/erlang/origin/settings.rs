@@ -89,7 +89,9 @@ async fn wait_boot_limits_the_start_of_applications() -> peer::Result {
     fs::write(folder.join("slow.erl"), "-module(slow). -export([start/2]). start(_, _) -> timer:sleep(infinity).")?;
     run(command(installed("erlc", "erlang-base")).arg("slow.erl").current_dir(&folder)).passed();
     let options = with(Erlang::new().pa(folder).app("slow")).wait_boot(WaitBoot::For(Duration::from_secs(2)));
-    says(peer::start_link(options).await.unwrap_err(), &["did not start within 2s"]);
+    let error = peer::start_link(options).await.unwrap_err();
+    assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
+    says(error, &["2s"]);
     Ok(())
 }
 

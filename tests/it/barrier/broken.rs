@@ -7,10 +7,7 @@ use super::*;
 fn is_down(reported: &Reported, node: &Peer, reason: &Reason) {
     assert!(reported.is_barrier && !reported.is_timeout, "{reported:?}");
     assert_eq!((reported.reason.as_ref(), reported.node.as_deref()), (Some(reason), Some(node.node().as_str())));
-    says(
-        &reported.text,
-        &[&format!("barrier `loaded` on node `{}` failed: the node went down: {reason}", node.node())],
-    );
+    says(&reported.text, &["`loaded`", &node.node(), &reason.to_string()]);
 }
 
 #[peer_test]
@@ -43,7 +40,7 @@ async fn a_node_that_goes_down_breaks_it_for_all() -> peer::Result {
                 let reported = call.await??.unwrap_err();
                 is_down(&reported, last, &reason);
                 if end == "exits" {
-                    says(&reported.text, &["last output of the node:\n    | last words"]);
+                    says(&reported.text, &["the node went down: ", "last output of the node:\n    | last words"]);
                 }
             }
             for node in nodes {

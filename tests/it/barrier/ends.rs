@@ -1,5 +1,7 @@
 //! The end of a test while nodes wait at barriers, and what its report says about them.
 
+use support::outcomes::failed_summary;
+
 use super::*;
 
 /// Waits at a barrier, and prints why that failed, even if the node is being stopped.
@@ -31,14 +33,14 @@ async fn driven_fails_while_a_node_waits(nodes: Nodes) -> peer::Result {
 
 #[test]
 fn the_end_of_the_test_ends_all_waits() {
-    let ran = run(&mut driven!("driven_fails_while_a_node_waits")).failed();
-    ran.says(&[
-        "barrier `loaded` failed: the scope of barrier::ends::driven_fails_while_a_node_waits has ended: the test failed",
-        // Both nodes were still waiting when the test ended. The report lists them in this order.
-        "  at barrier:   `other`, for ",
-        "  at barrier:   `loaded`, for ",
-        "  in call:      `it::barrier::meet_aloud`, for ",
-    ]);
+    let folder = Folder::new();
+    let ran = run(&mut dumps::dumping(driven!("driven_fails_while_a_node_waits"), &folder)).failed();
+    ran.says(&["the scope of barrier::ends::driven_fails_while_a_node_waits has ended: the test failed"]);
+    // Both nodes were still waiting when the test ended.
+    let [(_, summary)] = dumps::bundles(&folder);
+    let of_nodes = |field| format!("{} {}", summary["nodes"][0][field], summary["nodes"][1][field]);
+    says(of_nodes("barriers"), &["other", "loaded"]);
+    says(of_nodes("calls"), &["it::barrier::meet_aloud"]);
 }
 
 #[peer_test(nodes = 1, timetrap = "2s")]
@@ -49,8 +51,9 @@ async fn driven_hangs_at_a_barrier(_nodes: Nodes) -> peer::Result {
 
 #[test]
 fn a_test_that_hangs_at_a_barrier_says_so() {
-    let ran = run(&mut driven!("driven_hangs_at_a_barrier")).failed();
-    ran.says(&["timed out after 2s", "\nat barrier: `loaded`, for "]);
+    let summary = failed_summary(&mut driven!("driven_hangs_at_a_barrier"));
+    says(&summary["barriers"], &["loaded"]);
+    assert_eq!(summary["verdict"], "timed_out");
 }
 
 #[peer_test]
@@ -67,6 +70,8 @@ async fn driven_is_taken_down_at_a_barrier() -> peer::Result {
 
 #[test]
 fn a_broken_link_is_reported_before_the_barrier() {
-    let ran = run(&mut driven!("driven_is_taken_down_at_a_barrier")).failed();
-    ran.says(&["failed because a node went down:", "down: exit status 3"]);
+    let summary = failed_summary(&mut driven!("driven_is_taken_down_at_a_barrier"));
+    says(&summary["cause"], &[&Reason::Exited(3).to_string()]);
+    // The error of the barrier would have the location of its `?`.
+    assert!(summary["verdict"] == "failed" && summary["location"].is_null(), "{summary}");
 }

@@ -123,14 +123,8 @@ async fn all_participants_get_the_same_error_at_once(nodes: Nodes) -> peer::Resu
     assert!(error.is_timeout() && hasty.is_timeout, "{error}");
     assert_eq!(Reported::from(error), hasty);
     assert_eq!(patient, hasty);
-    says(
-        &hasty.text,
-        &[
-            &format!("timed out after 300ms, the barrier limit of `{}`", nodes[1].node()),
-            "arrived:\n    the test, ",
-            &format!("missing:\n    `{}`: running, idle", nodes[2].node()),
-        ],
-    );
+    says(hasty.text.lines().next().unwrap(), &["300ms", &nodes[1].node()]);
+    says(&hasty.text, &["arrived:\n    the test, ", &format!("missing:\n    `{}`: running, idle", nodes[2].node())]);
     assert!(!hasty.text.contains("help:") && !hasty.text.contains("itself"), "{}", hasty.text);
     // The name is free again, and the old time-outs do not break the next barrier.
     let calls: Vec<_> = nodes.iter().map(|node| beside(node.call(meet, ("loaded".to_owned(), Who::All)))).collect();

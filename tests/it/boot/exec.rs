@@ -96,7 +96,7 @@ async fn behind_a_prefix_that_changes_the_directory() -> peer::Result {
 async fn a_failed_prefix_is_reported_with_its_status_and_output() {
     let error = ct_peer!({ exec: prefix("echo no route to host >&2; exit 255") }).await.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Exited(255)));
-    says(&error, &["exit status 255", "| no route to host", "@nohost"]);
+    says(&error, &[&Reason::Exited(255).to_string(), "| no route to host", "@nohost"]);
 }
 
 #[peer_test]
@@ -240,7 +240,7 @@ async fn a_server_that_never_calls_started_is_reported() {
 async fn a_server_that_refuses_its_arguments() {
     let error = ct_peer!({ exec: server(), args: ["--prot", "1"] }).await.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Exited(2)));
-    says(&error, &["exit status 2", "| server: unknown argument --prot", "| usage:", "--prot 1"]);
+    says(&error, &[&Reason::Exited(2).to_string(), "| server: unknown argument --prot", "| usage:", "--prot 1"]);
 }
 
 /// Most argument parsers refuse the argument that makes a process a node.
@@ -248,7 +248,13 @@ async fn a_server_that_refuses_its_arguments() {
 async fn an_executable_that_refuses_to_be_a_node_is_reported() {
     let script = "echo \"error: unexpected argument '$1' found\"; echo \"Try '--help'.\"; exit 2";
     let error = ct_peer!({ exec: ("sh", ["-c", script, "kv"]) }).await.unwrap_err();
-    says(&error, &["exit status 2: error: unexpected argument '--peer-node", "`let _node = peer_node::enter();`"]);
+    says(
+        &error,
+        &[
+            &format!("{}: error: unexpected argument '--peer-node", Reason::Exited(2)),
+            "`let _node = peer_node::enter();`",
+        ],
+    );
 }
 
 #[peer_test]
@@ -256,7 +262,10 @@ async fn an_executable_that_never_enters_is_reported() {
     for connection in CONNECTIONS {
         let error = ct_peer!({ exec: "true", connection: connection }).await.unwrap_err();
         assert_eq!(error.down_reason(), Some(&Reason::Exited(0)));
-        says(&error, &["exit status 0", "did not call `peer_node::enter()`", "`let _node = peer_node::enter();`"]);
+        says(
+            &error,
+            &[&Reason::Exited(0).to_string(), "did not call `peer_node::enter()`", "`let _node = peer_node::enter();`"],
+        );
     }
 }
 

@@ -104,7 +104,10 @@ async fn a_name_in_use_is_refused_at_once() -> peer::Result {
 #[remote]
 async fn start_named(name: String) -> Result<String, String> {
     let started = peer::start(StartOptions::new().name(name)).await;
-    started.map(|peer| peer.node()).map_err(|error| error.to_string())
+    started.map(|peer| peer.node()).map_err(|error| {
+        assert!(error.is_name_in_use(), "{error}");
+        error.to_string()
+    })
 }
 
 #[peer_test(nodes = 2)]
@@ -113,10 +116,7 @@ async fn a_name_in_use_in_another_process_is_refused_too(nodes: Nodes) -> peer::
     nodes[0].call(start_named, (name.clone(),)).await?.unwrap();
     let error = refused(ct_peer!({ name: name.clone() })).await;
     assert!(error.is_name_in_use(), "{error}");
-    says(
-        nodes[1].call(start_named, (name.clone(),)).await?.unwrap_err(),
-        &["option `name", &name, "another node has this name"],
-    );
+    says(nodes[1].call(start_named, (name.clone(),)).await?.unwrap_err(), &["option `name", &name]);
     // The name is free when its holder has ended.
     nodes[0].stop().await?;
     nodes[1].call(start_named, (name,)).await?.unwrap();
@@ -148,5 +148,5 @@ async fn errors_caused_by_post_process_args_name_it() {
     };
     let error = refused(ct_peer!({ post_process_args: spoil })).await;
     assert!(error.is_bad_option(), "{error}");
-    says(&error, &["`post_process_args` returned", "a\\0b", "NUL"]);
+    says(&error, &["`post_process_args`", "a\\0b", "NUL"]);
 }

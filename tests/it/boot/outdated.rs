@@ -32,12 +32,11 @@ async fn an_outdated_executable_is_reported_when_it_fails() -> peer::Result {
     let source = folder.path("my admin.rs");
     let rule = format!("{}: /no/such/file {}\n", program.display(), source.display().to_string().replace(' ', "\\ "));
     fs::write(folder.path("debug/mydb.d"), rule).unwrap();
-    let outdated =
-        [&*format!("is older than its source `{}`", source.display()), "`cargo build --workspace --bin mydb`"];
+    let outdated = [&*format!("`{}`", source.display()), "`cargo build --workspace --bin mydb`"];
 
     symlink("/bin/sh", &program).unwrap();
     let fails = || ct_peer!({ exec: (program.to_str().unwrap(), ["-c", "exit 3"]) });
-    assert!(!fails().await.unwrap_err().to_string().contains("is older"));
+    assert!(!fails().await.unwrap_err().to_string().contains(outdated[0]));
     fs::write(&source, "").unwrap();
     says(fails().await.unwrap_err(), &outdated);
 

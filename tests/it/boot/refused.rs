@@ -57,7 +57,7 @@ async fn an_executable_that_exits_at_once(nodes: Nodes) {
             let error = refused(peer::start_link(shell(&script).connection(connection))).await;
             assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
             assert_eq!(error.down_reason(), Some(&Reason::Exited(*number)));
-            let status = format!("exit status {number}");
+            let status = Reason::Exited(*number).to_string();
             let name = error.node().unwrap();
             says(&error, &[name, &status, "command line: sh -c 'echo my last words", "| my last words", "| on stdout"]);
             // With another status the program itself has failed, and the hint would mislead.
@@ -75,7 +75,7 @@ async fn an_executable_that_is_killed_while_booting(nodes: Nodes) {
             let error = refused(peer::start_link(shell(&script).connection(connection))).await;
             assert!(error.is_boot_failed());
             assert_eq!(error.down_reason(), Some(&Reason::Killed(signal)));
-            says(&error, &[&format!("killed by signal {signal} ({name})"), "| alive", "command line"]);
+            says(&error, &[&Reason::Killed(signal).to_string(), name, "| alive", "sh -c"]);
         }
     }
     goes_on(&nodes[0]).await;
@@ -128,7 +128,7 @@ async fn an_executable_that_prints_garbage_where_frames_belong(nodes: Nodes) {
             assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
             assert!(matches!(error.down_reason(), Some(Reason::Protocol(_))), "{error}");
             says(&error, said);
-            says(&error, &["command line: sh -c"]);
+            says(&error, &["sh -c"]);
         }
     }
     goes_on(&nodes[0]).await;
@@ -140,7 +140,7 @@ async fn garbage_and_its_magic_in_one_write() {
     let error =
         refused(peer::start_link(shell(&format!("printf '{MAGIC}\\377\\377\\377\\377'; exec sleep 1000")))).await;
     assert!(matches!(error.down_reason(), Some(Reason::Protocol(_))), "{error}");
-    says(&error, &["a frame of 4294967295 bytes"]);
+    says(&error, &["4294967295"]);
 }
 
 #[peer_test(nodes = 1)]
@@ -149,7 +149,7 @@ async fn a_frame_that_is_cut_off(nodes: Nodes) {
         let error = refused(peer::start_link(shell(&format!("printf '{MAGIC}{frame}'; exit 7")))).await;
         assert!(error.is_boot_failed());
         assert_eq!(error.down_reason(), Some(&Reason::Exited(7)), "{error}");
-        says(&error, &["exit status 7"]);
+        says(&error, &[&Reason::Exited(7).to_string()]);
     }
     goes_on(&nodes[0]).await;
 }
@@ -175,15 +175,7 @@ async fn an_executable_that_never_speaks_the_protocol(nodes: Nodes) {
         let error = refused(peer::start_link(silent)).await;
         assert!(error.is_boot_failed() && error.is_timeout());
         assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
-        says(
-            &error,
-            &[
-                error.node().unwrap(),
-                "did not start within 300ms",
-                "command line: sh -c",
-                "the executable did not call",
-            ],
-        );
+        says(&error, &[error.node().unwrap(), "300ms", "sh -c", "`peer_node::enter()`"]);
         let text = error.to_string();
         // On a slow machine the time-out expires before the shell prints its pid.
         if let Some((_, pid)) = text.split_once("| pid=") {
@@ -200,7 +192,7 @@ async fn an_executable_without_this_crate_is_refused_within_a_second() {
         let error = refused(peer::start_link(options.connection(connection).wait_boot(WaitBoot::For(DEADLINE)))).await;
         assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::NoNode));
-        says(&error, &["does not use the crate `peer-node`", "command line: sleep 1000", "with `program`"]);
+        says(&error, &["does not use the crate `peer-node`", "sleep 1000", "with `program`"]);
     }
 }
 
@@ -244,7 +236,8 @@ async fn driven_shortage() -> peer::Result {
         }
         assert!(peers.len() < 100, "there is no shortage");
     };
-    says(&error, &["starting peer `", "Too many open files", "ulimit"]);
+    assert!(error.is_boot_failed(), "{error}");
+    says(&error, &[error.node().unwrap(), "Too many open files", "ulimit"]);
     for peer in &peers {
         goes_on(peer).await;
     }

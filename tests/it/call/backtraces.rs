@@ -113,7 +113,7 @@ async fn a_backtrace_outlives_its_node(connection: Connection) -> peer::Result {
     peer.stop().await?;
     let backtrace = error.panic().unwrap().backtrace();
     assert!(backtrace.contains("backtraces::explode"), "{backtrace}");
-    says(&error, &["no quorum", "remote backtrace:", "backtraces::explode"]);
+    says(&error, &["no quorum", "backtraces::explode"]);
     Ok(())
 }
 

@@ -254,7 +254,7 @@ async fn a_panic_while_panicking_ends_the_node(connection: Connection) -> peer::
     let peer = ct_peer!({ connection: connection }).await?;
     let error = peer.call(panics_while_panicking, ()).await.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Killed(6)), "{error}");
-    assert!(error.to_string().contains("last output"), "{error}");
+    assert!(error.to_string().contains("\n    | "), "the output is missing: {error}");
     assert_eq!(gone(&peer).await, Reason::Killed(6));
     Ok(())
 }

@@ -83,7 +83,7 @@ async fn an_error_beyond_the_limit_is_cut() -> peer::Result {
     let node = ct_peer!({ frame_limit: 4096 }).await?;
     let error = node.call(fail, (5000,)).await.unwrap_err();
     assert!(error.is_returned() && !error.is_too_large(), "{error}");
-    says(&error, &["it returned an error: xxx"]);
+    says(&error, &["xxx"]);
     Ok(())
 }
 

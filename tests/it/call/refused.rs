@@ -77,7 +77,7 @@ async fn a_call_to_a_stopping_node_fails_at_once(nodes: Nodes) -> peer::Result {
     // The first reason wins: the node was already being stopped when it was killed.
     let error = in_flight.await?.unwrap_err();
     assert_eq!(error.down_reason(), Some(&Reason::Stopped), "{error}");
-    says(&error, &["forever", "stopped by its origin"]);
+    says(&error, &["forever", &Reason::Stopped.to_string()]);
     goes_on(&nodes[0]).await;
     Ok(())
 }
@@ -90,7 +90,7 @@ async fn a_call_to_a_node_that_is_down_fails_at_once_with_the_reason(nodes: Node
         let called = peer.call(sum, (1, 2)).await.unwrap_err();
         let applied = peer.apply::<u64, _>(HERE, "sum", (1, 2)).await.unwrap_err();
         for error in [called, applied] {
-            is_not_connected(&error, &peer, &["is down", "stopped by its origin"]);
+            is_not_connected(&error, &peer, &["is down", &Reason::Stopped.to_string()]);
             assert!(error.is_noproc());
             assert_eq!(error.down_reason(), Some(&Reason::Stopped));
         }
@@ -119,7 +119,7 @@ async fn every_call_in_flight_fails_at_once_when_the_node_goes_down(nodes: Nodes
         }
         // With `Continue` the control process goes on, and can be stopped once.
         let error = peer.call(sum, (1, 2)).await.unwrap_err();
-        is_not_connected(&error, &peer, &["is down", "SIGKILL"]);
+        is_not_connected(&error, &peer, &[&Reason::Killed(9).to_string()]);
         assert!(!error.is_noproc());
         peer.stop().await?;
         assert!(peer.stop().await.unwrap_err().is_noproc());
@@ -341,6 +341,6 @@ async fn values_that_cannot_be_encoded(nodes: Nodes) {
 async fn a_call_that_times_out_does_not_disturb_others(nodes: Nodes) {
     let error = nodes[0].call(forever_blocked, ()).timeout(SHORT).await.unwrap_err();
     assert!(error.is_timeout() && !error.is_noconnection());
-    says(&error, &[&nodes[0].node(), "forever_blocked", "no reply within 300ms", "`.timeout(..)`"]);
+    says(&error, &[&nodes[0].node(), "forever_blocked", "300ms", "`.timeout(..)`"]);
     goes_on(&nodes[0]).await;
 }

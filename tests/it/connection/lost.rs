@@ -178,7 +178,7 @@ async fn a_node_that_is_busy_or_stopped_can_be_stopped() -> peer::Result {
             peer.call(hold_line, (lifeline.port(),)).await?;
             peer.stop().await?;
             assert_eq!(peer.gone().await, Reason::Stopped);
-            assert!(!last_words(&peer).await.contains(": killed"), "it was killed, not stopped");
+            assert!(!last_words(&peer).await.contains(wording::KILLED_BY_STOP), "it was killed, not stopped");
             lifeline.held().ended();
         }
     }

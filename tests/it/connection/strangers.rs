@@ -14,7 +14,7 @@ async fn a_port_that_is_taken(nodes: Nodes) -> peer::Result {
         let name = ct_peer_name!();
         let error = refused(ct_peer!({ name: name.clone(), connection: connection })).await;
         assert!(error.is_bad_option() && !error.is_name_in_use());
-        says(&error, &["option `connection", &port.to_string(), "in use", "write `Connection::Tcp(0)`"]);
+        says(&error, &["`connection: ", &port.to_string(), "in use", "write `Connection::Tcp(0)`"]);
         // The failed start has released the name.
         ct_peer!({ name: name, connection: Connection::Tcp(0) }).await?.stop().await?;
     }

@@ -30,7 +30,7 @@ async fn a_killed_peer_is_gone_at_once_and_reports_why() -> peer::Result {
         }
         let error = next.kill().await.unwrap_err();
         assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Stopped), "{error}");
-        says(error, &["kill on node", &name, "already down: stopped by its origin"]);
+        says(error, &["kill ", &name, &Reason::Stopped.to_string()]);
     }
     Ok(())
 }
@@ -114,7 +114,7 @@ async fn a_peer_that_hangs_in_its_stop_hook_can_be_killed() -> peer::Result {
         // The kill ended the peer, so the stop fails.
         let error = stop.await?.unwrap_err();
         assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Killed(9)), "{error}");
-        says(error, &["stop on node", "the node was killed first"]);
+        says(error, &["stop ", "the node was killed first"]);
     }
     Ok(())
 }
@@ -167,7 +167,7 @@ async fn a_kill_does_not_claim_a_node_that_is_dying_behind_its_prefix() -> peer:
     let peer = ct_peer!({ exec: exec, connection: Connection::Tcp(0) }).await?;
     peer.call(fill_memory, ()).timeout(DEADLINE).await?;
     signal("KILL", peer.os_pid().unwrap());
-    says(peer.kill().await.unwrap_err(), &["went down by itself first"]);
+    assert_eq!(peer.kill().await.unwrap_err().down_reason(), Some(&Reason::ConnectionClosed));
     assert_eq!(peer.gone().await, Reason::ConnectionClosed);
     Ok(())
 }

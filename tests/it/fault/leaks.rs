@@ -2,6 +2,8 @@
 
 use std::process::Command;
 
+use support::outcomes::{ANY, failed_summary, lines_like};
+
 use super::*;
 
 /// Starts a process that leaves its group and its session, and whose parent ends. Returns its pid.
@@ -87,20 +89,21 @@ fn lines(ran: &Ran) -> Vec<&str> {
 fn leaks_are_reported() {
     let ran = captured("driven_leak_is_reported").passed();
     let [line] = lines(&ran)[..] else { panic!("{}", ran.text()) };
-    says(line, &["driven_leak_is_reported`: it-fault-leaks", "leaked process", "sleep 1000", ": killed"]);
+    says(line, &["driven_leak_is_reported`: it-fault-leaks", "`sleep 1000`"]);
 
     let ran = captured("driven_leak_is_reported_with_a_failure").failed();
-    ran.says(&["no quorum", "| [peer] leaked process"]);
+    ran.says(&["no quorum"]);
+    assert_ne!(lines_like(&ran.text(), format!("| [peer] {ANY}`sleep 1000`")), 0, "{}", ran.text());
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
     let ran = captured("driven_leak_fails").failed();
-    ran.says(&["leaked a process, which `leaks = \"fail\"` and `strict` forbid:\n  it-fault-leaks", "sleep 1000"]);
     assert_eq!(lines(&ran).len(), 0, "{}", ran.text());
 
-    let ran = captured("driven_leak_fails_what_should_panic").failed();
-    ran.says(&["leaked a process", "sleep 1000"]);
-
-    captured("driven_child_is_left").failed().says(&["leaked a process", "sleep 1000"]);
+    for test in ["driven_leak_fails", "driven_leak_fails_what_should_panic", "driven_child_is_left"] {
+        let summary = failed_summary(&mut driven!(test));
+        assert_eq!(summary["verdict"], "leaked", "{summary}");
+        says(&summary["cause"], &["it-fault-leaks", "sleep 1000"]);
+    }
 
     let ran = captured("driven_no_leak").passed();
     ran.says(&["1 passed"]);

@@ -108,7 +108,7 @@ async fn a_restart_that_fails_says_why_and_can_be_tried_again() -> peer::Result 
         let error = peer.restart().await.unwrap_err();
         assert!(error.is_boot_failed(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
-        says(&error, &["not allowed", "command line: sh -c"]);
+        says(&error, &["not allowed", "sh -c"]);
         assert_eq!(peer.state(), PeerState::Down(Reason::Exited(3)));
         assert!(peer.stop().await.unwrap_err().is_noproc());
         std::fs::write(&file, "")?;

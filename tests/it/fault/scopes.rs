@@ -40,7 +40,7 @@ async fn driven_b_looks_afterwards() -> peer::Result {
     let pids = (linked.os_pid(), unlinked.os_pid());
     let error = linked.restart().await.unwrap_err();
     assert!(error.is_noscope(), "{error}");
-    says(error, &["the scope of fault::scopes::driven_a_fails_with_paused_peers has ended"]);
+    says(error, &["fault::scopes::driven_a_fails_with_paused_peers"]);
     assert_eq!((linked.state(), linked.os_pid()), (PeerState::Down(Reason::ScopeEnded), pids.0));
     unlinked.restart().await?;
     assert_ne!(unlinked.os_pid(), pids.1);

@@ -58,7 +58,7 @@ async fn a_name_in_use_is_refused_without_waiting_for_anything(nodes: Nodes) -> 
                 let error = peer::start_link(options.connection(connection)).await.unwrap_err();
                 took.push(begun.elapsed());
                 assert!(error.is_name_in_use() && !error.is_boot_failed(), "{error}");
-                says(&error, &["option `name", name]);
+                says(&error, &["`name: ", name]);
             }
         }
     }

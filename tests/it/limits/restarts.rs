@@ -128,9 +128,12 @@ impl Spawning {
 }
 
 #[remote]
-async fn start_and_stop(name: String) -> Result<(), String> {
-    let peer = peer::start(StartOptions::new().name(name)).await.map_err(|error| error.to_string())?;
-    peer.stop().await.map_err(|error| error.to_string())
+async fn start_unless_in_use(name: String) -> peer::Result<bool> {
+    match peer::start(StartOptions::new().name(name)).await {
+        Err(error) if error.is_name_in_use() => return Ok(false),
+        started => started?.stop().await?,
+    }
+    Ok(true)
 }
 
 #[test]
@@ -147,12 +150,11 @@ async fn driven_stops(nodes: Nodes) -> peer::Result {
     for connection in CONNECTIONS {
         for _ in 0..20 {
             let peer = ct_peer!({ name: name.clone(), connection: connection }).await?;
-            let refused = nodes[0].call(start_and_stop, (name.clone(),)).await?.unwrap_err();
-            assert!(refused.contains("another node has this name"), "{refused}");
+            assert!(!nodes[0].call(start_unless_in_use, (name.clone(),)).await?);
             // The keeper spawns other peers during the stop. This must not delay the release of the name.
             let others: Vec<_> = (0..3).map(|_| tokio::spawn(peer::start_link(()))).collect();
             peer.stop().await?;
-            nodes[0].call(start_and_stop, (name.clone(),)).await?.unwrap();
+            assert!(nodes[0].call(start_unless_in_use, (name.clone(),)).await?);
             for other in others {
                 other.await??.stop().await?;
             }

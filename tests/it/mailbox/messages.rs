@@ -240,7 +240,7 @@ async fn lose_a_peer() -> String {
 #[peer_test]
 async fn a_node_may_lose_a_peer() -> peer::Result {
     let node = ct_peer!().await?;
-    assert_eq!(node.call(lose_a_peer, ()).await?, "killed by signal 9 (SIGKILL)");
+    assert_eq!(node.call(lose_a_peer, ()).await?, Reason::Killed(9).to_string());
     node.stop().await?;
     assert!(!last_words(&node).await.contains("panicked"));
     Ok(())

@@ -21,7 +21,7 @@ async fn a_closure_decides_at_each_start_and_restart() -> peer::Result {
     let peer = becomes_ready(options, || release(&fifo)).await?;
     let error = peer.restart().await.unwrap_err();
     assert!(error.is_bad_option(), "{error}");
-    says(&error, &["option `ready: Check(the closure at tests/it/program/check.rs:", "an earlier server"]);
+    says(&error, &["`ready: Check(", "tests/it/program/check.rs:"]);
     std::fs::remove_file(&file)?;
     let fifo = folder.fifo("fifo");
     peer.restart().await?;
@@ -32,12 +32,14 @@ async fn a_closure_decides_at_each_start_and_restart() -> peer::Result {
     Ok(())
 }
 
+/// Only these words tell that a time-out did not use the result of the last call.
+const STILL_RUNNING: &str = "a call of the closure had not returned after";
+
 #[peer_test]
 async fn a_time_out_reports_the_last_error() {
     let ready = Ready::Check(|| async { Err::<(), _>("2 of 3 members") });
     times_out(idle(ready), &["success of the closure at tests/it/program/check.rs:", "2 of 3 members"]).await;
-    times_out(idle(Ready::Check(std::future::pending::<bool>)), &["a call of the closure had not returned after"])
-        .await;
+    times_out(idle(Ready::Check(std::future::pending::<bool>)), &[STILL_RUNNING]).await;
 }
 
 #[peer_test]
@@ -91,7 +93,7 @@ async fn what_a_closure_finds_after_the_kill_does_not_count() -> peer::Result {
             // The read ends when the program has been killed.
             std::fs::remove_file(&file).is_ok() && std::fs::read(&fifo).is_ok() && (!panics || panic!("it is gone"))
         });
-        times_out(options.ready(ready), &["a call of the closure had not returned after"]).await;
+        times_out(options.ready(ready), &[STILL_RUNNING]).await;
     }
     Ok(())
 }

@@ -167,6 +167,6 @@ async fn a_line_that_is_never_printed() -> peer::Result {
     tool.input("\n")?;
     let error = soon("the end of the wait", waits).await?.unwrap_err();
     assert!(error.is_noproc() && error.down_reason() == Some(&Reason::Exited(5)), "{error}");
-    says(error, &["a line that the closure accepts", "went down first: exit status 5", "| two"]);
+    says(error, &["a line that the closure accepts", &format!("went down first: {}", Reason::Exited(5)), "| two"]);
     Ok(())
 }

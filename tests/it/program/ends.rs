@@ -34,7 +34,10 @@ async fn a_program_gets_sigterm_and_time_to_exit() -> peer::Result {
 async fn leaked_processes_are_killed_and_reported() -> peer::Result {
     let peer = peer::start_link(up("trap 'exit 0' TERM; sleep 1000 & echo up; wait")).await?;
     peer.stop().await?;
-    says(last_words(&peer).await, &["leaked process", "sleep 1000", ": killed"]);
+    let words = last_words(&peer).await;
+    let note =
+        words.lines().find(|line| line.starts_with("[peer] ") && line.contains("`sleep 1000`")).ok_or(&*words)?;
+    assert!(note.split(' ').find_map(|word| word.parse().ok()).is_some_and(is_gone), "{note}");
     Ok(())
 }
 
@@ -45,7 +48,7 @@ async fn a_program_that_ignores_sigterm_is_killed() -> peer::Result {
         let peer = peer::start_link(up(STUBBORN).shutdown(shutdown)).await?;
         peer.stop().await?;
         let limit = Duration::from_secs(limit);
-        says(last_words(&peer).await, &[&format!("did not stop within {limit:?}: killed")]);
+        says(last_words(&peer).await, &[&format!("did not stop within {limit:?}{}", wording::KILLED_BY_STOP)]);
         assert!(is_gone(peer.os_pid().unwrap()));
     }
     Ok(())
@@ -59,7 +62,7 @@ async fn close_ends_its_input_and_does_not_wait() -> peer::Result {
     stubborn.stop().await?;
     // `cat` ends when its input ends. The other program is killed after a time-out.
     assert_eq!(gone(&polite).await, Reason::Stopped);
-    assert!(!last_words(&polite).await.contains(": killed"));
+    assert!(!last_words(&polite).await.contains(wording::KILLED_BY_STOP));
     assert_eq!(gone(&stubborn).await, Reason::Stopped);
     assert!(is_gone(stubborn.os_pid().unwrap()));
     Ok(())
@@ -112,8 +115,8 @@ async fn driven_crash() -> peer::Result {
 fn with_crash_it_takes_the_test_down() {
     run(&mut driven!("driven_crash")).failed().says(&[
         "driven_crash-1-",
-        "exit status 3",
-        "command line: sh -c",
+        &Reason::Exited(3).to_string(),
+        "sh -c",
         "program: \"sh\"",
         "ready: Line(\"memory\")",
         "| out of memory",
@@ -235,6 +238,7 @@ async fn a_killed_peer_can_be_restarted() -> peer::Result {
     let mut boots = peer::BootNotices::new();
     let booting = shell("exec sleep 1000", []).ready(Ready::Line("never")).wait_boot(boots.tagged("server"));
     peer::start_link(booting).await?.kill().await?;
-    says(boots.recv().await?.outcome.unwrap_err(), &["was killed before it was ready"]);
+    let error = boots.recv().await?.outcome.unwrap_err();
+    assert!(error.is_boot_failed() && error.down_reason() == Some(&Reason::Killed(9)), "{error}");
     Ok(())
 }

@@ -50,6 +50,9 @@ async fn another_status_can_mean_ready() -> peer::Result {
     Ok(peer.restart().await?)
 }
 
+/// Only these words tell a closed connection from the other reasons for a time-out.
+const NO_STATUS: &str = "closed the connection without a status";
+
 #[peer_test]
 async fn a_time_out_reports_the_last_response() -> peer::Result {
     let (folder, address) = (Folder::new(), format!("127.0.0.1:{}", peer::free_port()?));
@@ -58,7 +61,7 @@ async fn a_time_out_reports_the_last_response() -> peer::Result {
         (Ready::Http(&address), "HTTP/1.1 302 Found\r\n\r\n", &["302 Found", "`Ready::HttpStatus(url, 302)`"]),
         (Ready::HttpStatus(&address, 204), "HTTP/1.1 200 OK\r\n\r\n", &["the status 204 of", "200 OK"]),
         (Ready::Http(&address), "-ERR unknown command\r\n", &["not HTTP/1: \"-ERR unknown command"]),
-        (Ready::Http(&address), "", &["closed the connection without a status"]),
+        (Ready::Http(&address), "", &[NO_STATUS]),
     ];
     for (ready, response, said) in cases {
         times_out(server(&folder, &address, response).ready(ready), said).await;
@@ -110,8 +113,7 @@ fn odd_server(manner: &str) -> peer::Result<(StartOptions, u16)> {
 
 #[peer_test]
 async fn a_request_that_is_open_at_the_kill_had_no_answer() -> peer::Result {
-    let said =
-        ["a request had no answer after", "before that, the last status: 503 Loading", "why the server does not"];
+    let said = ["a request had no answer after", "before that, ", "503 Loading", "why the server does not"];
     let error = times_out(odd_server("hangs")?.0, &said).await;
     assert!(!error.to_string().contains("closed"), "{error}");
     Ok(())
@@ -132,7 +134,7 @@ async fn a_time_out_names_tls_and_http2() -> peer::Result {
         let error = times_out(options, &[protocol, &format!("use `Ready::Tcp({port})`")]).await;
         assert!(!error.to_string().contains("wait_boot"), "{error}");
     }
-    for (manner, said) in [("plain 400", "`Ready::HttpStatus(url, 400)`"), ("both close", "without a status")] {
+    for (manner, said) in [("plain 400", "`Ready::HttpStatus(url, 400)`"), ("both close", NO_STATUS)] {
         let error = times_out(odd_server(manner)?.0, &[said]).await.to_string();
         assert!(!error.contains("TLS") && !error.contains("HTTP/2"), "{error}");
     }
@@ -141,7 +143,7 @@ async fn a_time_out_names_tls_and_http2() -> peer::Result {
 
 #[peer_test]
 async fn the_effect_of_a_greeting_is_not_part_of_the_error() -> peer::Result {
-    let error = times_out(odd_server("chokes")?.0, &["without a status"]).await.to_string();
+    let error = times_out(odd_server("chokes")?.0, &[NO_STATUS]).await.to_string();
     assert!(!error.contains("choked"), "{error}");
     Ok(())
 }
@@ -154,7 +156,7 @@ async fn an_earlier_server_is_refused_whatever_it_answers() -> peer::Result {
         let options = shell("exec sleep 1000", []).ready(Ready::Http(format!("http://{host}:{port}/")));
         let error = refused(peer::start_link(options)).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &[&format!("another process already listens on 127.0.0.1:{port}")]);
+        says(&error, &[&format!("{} 127.0.0.1:{port}", wording::ALREADY_LISTENS)]);
     }
     Ok(())
 }
@@ -173,6 +175,6 @@ async fn what_cannot_work_is_refused_by_name() {
     ] {
         let error = refused(peer::start_link(options)).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &["option `ready", said]);
+        says(&error, &["`ready: ", said]);
     }
 }

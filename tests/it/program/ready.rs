@@ -121,7 +121,7 @@ async fn by_a_port() -> peer::Result {
         // Another program cannot become ready by a port on which this one listens.
         let error = refused(peer::start_link(options.name(ct_peer_name!()))).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &["option `ready", &format!("another process already listens on 127.0.0.1:{port}"), "free port"]);
+        says(&error, &["`ready: ", &format!("127.0.0.1:{port}"), "free port"]);
         peer.stop().await?;
         can_bind(port)?;
     }
@@ -170,7 +170,7 @@ async fn a_probe_that_succeeds_without_the_program_is_refused() {
     let options = shell("exec sleep 1000", []).ready(Ready::Probe("true"));
     let error = refused(peer::start_link(options)).await;
     assert!(error.is_bad_option() && error.node().is_none(), "{error}");
-    says(&error, &["option `ready: Probe(\"true\")`", "succeeds before the program has started", "an earlier server"]);
+    says(&error, &["`ready: Probe(\"true\")`", "succeeds before the program has started", wording::EARLIER_SERVER]);
 }
 
 #[peer_test]
@@ -238,7 +238,7 @@ pub(super) async fn times_out(options: StartOptions, words: &[&str]) -> peer::Er
         let error = refused(peer::start_link(options.clone().wait_boot(WaitBoot::For(limit)))).await;
         assert!(error.is_boot_failed() && error.is_timeout(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::BootTimeout));
-        says(&error, &[&format!("not ready within {limit:?}: waited for"), "command line: sh -c"]);
+        says(&error, &[&format!(" {limit:?}"), "sh -c"]);
         limit *= 2;
         if limit > DEADLINE / 4 || words.iter().all(|word| error.to_string().contains(word)) {
             says(&error, words);
@@ -261,11 +261,13 @@ async fn a_boot_time_out_reports_what_it_waited_for() {
         (Ready::TcpAt([127, 0, 0, 2], port), &[&format!("a listener on 127.0.0.2:{port}")]),
         (Ready::File(&never), &["the file \"/nowhere/ready\"", "No such file"]),
         (Ready::File(&stale), &["stale\"", "the file has not changed since the program started"]),
-        (probe, &["exit status 0 of the probe (\"sh\",", "its last run: exit status 7", "no quorum"]),
+        (probe, &["exit status 0 of the probe (\"sh\",", &format!("its last run: {}", Reason::Exited(7)), "no quorum"]),
     ];
     for (ready, said) in cases {
         let options = shell("echo starting; exec sleep 1000", []).ready(ready);
-        let error = times_out(options, &[said, &["`wait_boot`", "| starting"]].concat()).await;
+        let error =
+            times_out(options, &[said, &["not ready within", ": waited for", "`wait_boot`", "| starting"]].concat())
+                .await;
         assert!(!error.to_string().contains("closed its output"), "{error}");
     }
     // This program has closed its output, so the origin cannot see its lines.
@@ -284,16 +286,19 @@ async fn a_program_that_exits_before_it_is_ready_is_reported_at_once() {
         let error = refused(peer::start_link(patient(shell(script, []).ready(ready)))).await;
         assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
         assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
-        says(&error, &["ended before it was ready: exit status 3", "command line: sh -c", "| no space left on device"]);
+        says(
+            &error,
+            &[&format!("ended before it was ready: {}", Reason::Exited(3)), "sh -c", "| no space left on device"],
+        );
     }
     for ready in kinds() {
         let error = refused(peer::start_link(patient(shell("kill -9 $$", []).ready(ready)))).await;
         assert_eq!(error.down_reason(), Some(&Reason::Killed(9)));
-        says(&error, &["ended before it was ready: killed by signal 9"]);
+        says(&error, &[&Reason::Killed(9).to_string()]);
     }
     let daemon = "echo going to the background; sleep 0 &";
     let error = refused(peer::start_link(patient(shell(daemon, []).ready(Ready::Line("Ready"))))).await;
-    says(&error, &["exit status 0", "stay in the foreground"]);
+    says(&error, &[&Reason::Exited(0).to_string(), "stay in the foreground"]);
 }
 
 #[peer_test]

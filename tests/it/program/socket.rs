@@ -72,8 +72,8 @@ async fn an_earlier_listener_satisfies_no_condition() -> peer::Result {
     for path in [stream, datagram] {
         let error = refused(peer::start_link(shell("exec sleep 1000", []).ready(Ready::Unix(&path)))).await;
         assert!(error.is_bad_option(), "{error}");
-        says(&error, &[&format!("another process already listens on {path:?}")]);
-        times_out(shell("exec sleep 1000", []).ready(Ready::File(&path)), &["has not changed"]).await;
+        says(&error, &[&format!("{} {path:?}", wording::ALREADY_LISTENS)]);
+        times_out(shell("exec sleep 1000", []).ready(Ready::File(&path)), &[&format!("{path:?}")]).await;
     }
     Ok(())
 }

@@ -7,17 +7,29 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
 
 use peer::prelude::*;
+use serde_json::Value;
+use support::outcomes::{ANY, failed_summary, lines_like};
 use support::*;
 
-/// How a server ends in the middle of a request, and what the report says about it.
-const ENDS: [(&str, &str); 5] = [
-    ("exit", "` went down: exit status 3: no space left on device"),
-    ("leave", "` went down: exit status 0\n"),
-    ("abort", "no leader (killed by signal 6 (SIGABRT))\n"),
-    ("kill", "` went down: killed by signal 9 (SIGKILL)\n"),
+/// How a server ends in the middle of a request, with its exit reason and its last words.
+const ENDS: [(&str, Option<Reason>, &str); 5] = [
+    ("exit", Some(Reason::Exited(3)), "no space left on device"),
+    ("leave", Some(Reason::Exited(0)), ""),
+    ("abort", Some(Reason::Killed(6)), "no leader"),
+    ("kill", Some(Reason::Killed(9)), ""),
     // The thread that panics is not the main thread, so the server keeps running.
-    ("panic", "no leader\n"),
+    ("panic", None, "no leader"),
 ];
+
+/// The line about the exit or the panic that came before the failure and heads its report, if there is one.
+fn earlier_event(summary: &Value) -> Option<&str> {
+    summary["first_cause"]["summary"].as_str().filter(|_| summary["first_cause"]["at"].is_number())
+}
+
+#[track_caller]
+fn is_headed_by(summary: &Value, parts: &[&str]) {
+    says(earlier_event(summary).unwrap_or_else(|| panic!("{}", summary["cause"])), parts);
+}
 
 /// Accepts one connection, reads a request, and ends.
 #[expect(clippy::disallowed_methods, reason = "some servers end like this")]
@@ -115,8 +127,10 @@ async fn driven_request_before_the_exit() -> peer::Result {
 
 #[test]
 fn a_panic_heads_the_report_if_its_process_ends_after_the_failure() {
-    let text = run(driven!("driven_request_before_the_exit").env("PEER_TEST_END", "late")).failed().text();
-    says(&text, &["no leader\n", "s later, peer test `scope::causes::driven_request_before_the_exit`"]);
+    is_headed_by(
+        &failed_summary(driven!("driven_request_before_the_exit").env("PEER_TEST_END", "late")),
+        &["no leader"],
+    );
 }
 
 /// Starts a server that is not a node, and returns its port.
@@ -136,22 +150,22 @@ async fn program(peer_down: PeerDown) -> peer::Result<u16> {
 #[test]
 fn a_server_that_ends_during_a_request_heads_the_report() {
     for test in ["driven_request", "driven_request_tcp", "driven_request_to_a_program"] {
-        for (end, cause) in ENDS {
-            let ran = run(driven!(test).env("PEER_TEST_END", end)).failed();
-            let text = ran.text();
-            let report = text.split_once(cause).unwrap_or_else(|| panic!("{test}, {end}: no `{cause}` in:\n{text}")).1;
-            says(report, &[" peer test `scope::causes::driven_request", "failed to fill whole buffer"]);
+        for (end, reason, words) in ENDS {
+            let summary = failed_summary(driven!(test).env("PEER_TEST_END", end));
+            is_headed_by(&summary, &[&reason.map(|reason| reason.to_string()).unwrap_or_default(), words]);
+            says(&summary["cause"], &["failed to fill whole buffer"]);
         }
     }
 }
 
 #[test]
 fn the_exit_reason_comes_before_a_broken_link() {
-    for (end, reason) in [("exit", "exit status 3: no space left on device"), ("kill", "killed by signal 9 (SIGKILL)")]
+    for (end, reason) in
+        [("exit", format!("{}: no space left on device", Reason::Exited(3))), ("kill", Reason::Killed(9).to_string())]
     {
-        let ran = run(driven!("driven_request_to_a_linked_program").env("PEER_TEST_END", end)).failed();
+        let summary = failed_summary(driven!("driven_request_to_a_linked_program").env("PEER_TEST_END", end));
         // The report may name the broken link or the failed request. The exit reason comes first in both cases.
-        ran.says(&[&format!(" down: {reason}")]);
+        says(&summary["cause"], &[&reason]);
     }
 }
 
@@ -243,7 +257,7 @@ fn is_ending(pid: u32) -> bool {
 
 #[test]
 fn an_unnoticed_crash_fails_a_test_that_passes() {
-    let crashed = "` went down: killed by signal 9 (SIGKILL)";
+    let crashed = &format!("` {}: {}", wording::WENT_DOWN, Reason::Killed(9));
     for test in ["driven_masked", "driven_last_moment", "driven_overlooked", "driven_unawaited", "driven_restarted"] {
         let ran = run(&mut driven!(test)).failed();
         ran.says(&["passed, but a node crashed unnoticed:\n", crashed, "wait for it with the peer's `gone()`"]);
@@ -289,14 +303,16 @@ async fn driven_failed_stop() -> peer::Result {
 #[test]
 fn a_graceful_stop_that_fails_is_a_crash() {
     for (way, end) in [
-        ("panic", "exit status 101: panicked at "),
-        ("hang", "killed by signal 9 (SIGKILL): it hung for 1s"),
-        ("program", "exit status 9: cannot flush"),
+        ("panic", format!("{}: {ANY}tests/it/scope/causes.rs", Reason::Exited(101))),
+        ("hang", format!("{}: it hung for 1s", Reason::Killed(9))),
+        ("program", format!("{}: cannot flush", Reason::Exited(9))),
     ] {
-        let ran = run(driven!("driven_failed_stop").env("PEER_TEST_END", way)).failed();
-        let what = if way == "hang" { "hung while stopping" } else { "crashed unnoticed" };
-        ran.says(&[&format!("passed, but a node {what}:\n"), "` did not stop gracefully: ", end]);
-        assert!(!ran.text().contains("`gone()`"), "{}", ran.text());
+        let summary = failed_summary(driven!("driven_failed_stop").env("PEER_TEST_END", way));
+        let cause = summary["cause"].as_str().unwrap();
+        assert_eq!(summary["verdict"], "crashed", "{cause}");
+        assert_eq!(lines_like(cause, format!("{}: {end}", wording::FAILED_STOP)), 1, "{cause}");
+        assert_eq!(cause.contains("hung while stopping"), way == "hang", "{cause}");
+        assert!(!cause.contains("`gone()`"), "{cause}");
     }
 }
 
@@ -373,17 +389,15 @@ async fn driven_background(nodes: Nodes) -> peer::Result {
 #[test]
 fn a_panic_in_the_background_heads_the_report() {
     let report = |end: &str, backtrace: &str| {
-        let ran = run(driven!("driven_background").env("PEER_TEST_END", end).env("RUST_BACKTRACE", backtrace)).failed();
-        let text = ran.text();
-        text.split_once(" peer test `scope::causes::driven_background` ").map(|(before, _)| before.to_owned())
+        failed_summary(driven!("driven_background").env("PEER_TEST_END", end).env("RUST_BACKTRACE", backtrace))
     };
     for backtrace in ["0", "1"] {
         for end in ["cast", "task"] {
-            let before = report(end, backtrace).unwrap();
-            assert!(before.contains("` panicked at tests/it/scope/causes.rs:"), "{before}");
-            says(before.lines().rev().nth(1).unwrap(), &["`nodes[1]`", ": compaction failed"]);
+            let summary = report(end, backtrace);
+            is_headed_by(&summary, &["tests/it/scope/causes.rs:", "compaction failed"]);
+            says(&summary["first_cause"]["text"], &["`nodes[1]`"]);
         }
-        assert_eq!(report("call", backtrace), None);
+        assert_eq!(earlier_event(&report("call", backtrace)), None);
     }
 }
 
@@ -405,7 +419,9 @@ fn give_up() {
 #[test]
 fn a_panic_in_the_background_is_reported_even_if_the_test_passes() {
     let ran = run(&mut driven!("driven_background_passes")).passed();
-    ran.says(&["[peer] `scope::causes::driven_background_passes`: `", "` panicked at tests/it/scope/causes.rs:"]);
+    let warning =
+        format!("[peer] `scope::causes::driven_background_passes`{ANY}tests/it/scope/causes.rs:{ANY}compaction");
+    assert_eq!(lines_like(&ran.text(), warning), 1, "{}", ran.text());
     assert_eq!(ran.text().matches("[peer] `scope::").count(), 1, "{}", ran.text());
 }
 
@@ -435,8 +451,8 @@ async fn driven_client(nodes: Nodes) -> peer::Result {
 #[test]
 fn a_consequence_of_a_failure_is_not_its_cause() {
     for end in ["panic", "error"].repeat(5) {
-        let ran = run(driven!("driven_client").env("PEER_TEST_END", end)).failed();
-        let text = ran.text();
-        assert!(text.contains("\npeer test `scope::causes::driven_client` ") && text.contains("no quorum"), "{text}");
+        let summary = failed_summary(driven!("driven_client").env("PEER_TEST_END", end));
+        assert_eq!(earlier_event(&summary), None);
+        says(&summary["cause"], &["no quorum"]);
     }
 }

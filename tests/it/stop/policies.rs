@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Escalation;
 use support::*;
 
 for_each_connection! {
@@ -81,7 +82,7 @@ async fn is_killed_by_stop(peer: &Peer) -> peer::Result<bool> {
     assert!(is_gone(peer.os_pid().unwrap()), "the process is still there");
     assert_eq!(peer.state(), PeerState::Down(Reason::Stopped));
     assert!(peer.exit_status().is_some());
-    Ok(last_words(peer).await.contains(": killed"))
+    Ok(last_words(peer).await.contains(wording::KILLED_BY_STOP))
 }
 
 async fn busy(connection: Connection) -> peer::Result {
@@ -135,7 +136,7 @@ async fn frozen_close(connection: Connection) -> peer::Result {
     // When the node runs again, it ends without being killed.
     signal("CONT", peer.os_pid().unwrap());
     assert_eq!(gone(&peer).await, Reason::Stopped);
-    assert!(!last_words(&peer).await.contains(": killed"));
+    assert!(!last_words(&peer).await.contains(wording::KILLED_BY_STOP));
     assert!(is_gone(peer.os_pid().unwrap()));
     Ok(())
 }
@@ -143,7 +144,7 @@ async fn frozen_close(connection: Connection) -> peer::Result {
 async fn frozen_is_killed_after(limit: Duration, connection: Connection, shutdown: Shutdown) -> peer::Result {
     let peer = frozen(connection, shutdown).await?;
     assert!(is_killed_by_stop(&peer).await?);
-    assert!(last_words(&peer).await.contains(&format!("did not stop within {limit:?}: killed")));
+    assert!(last_words(&peer).await.contains(&Escalation::Overdue(limit).to_string()));
     Ok(())
 }
 

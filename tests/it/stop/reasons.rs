@@ -14,7 +14,7 @@ async fn a_boot_failure_is_reported_at_once() {
     // Much output, without a line break at its end.
     let many = "i=0; while [ $i -lt 3000 ]; do echo line $i of many; i=$((i+1)); done; printf 'the very last'";
     let cases = [
-        ("exit 9".to_owned(), Reason::Exited(9), "exit status 9"),
+        ("exit 9".to_owned(), Reason::Exited(9), "exit 9"),
         (format!("{many}; exit 1"), Reason::Exited(1), "| the very last"),
         (format!("{many}; kill -9 $$"), Reason::Killed(9), "signal 9 (SIGKILL)"),
         // The leaked child holds the pipes open, which must not delay the report.
@@ -27,7 +27,7 @@ async fn a_boot_failure_is_reported_at_once() {
                 let error = tokio::time::timeout(DEADLINE, ct_peer!(options)).await.unwrap().unwrap_err();
                 assert!(error.is_boot_failed() && !error.is_timeout(), "{error}");
                 assert_eq!(error.down_reason(), Some(reason));
-                says(&error, &["a_boot_failure_is_reported_at_once", &reason.to_string(), said, "command line: sh -c"]);
+                says(&error, &["a_boot_failure_is_reported_at_once", &reason.to_string(), said, "sh -c"]);
             }
         }
     }

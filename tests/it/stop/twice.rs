@@ -27,7 +27,7 @@ async fn stopping_twice_is_an_error_that_says_why(nodes: Nodes) -> peer::Result 
             assert_eq!(peer.gone().await, Reason::Stopped);
             let error = peer.stop().await.unwrap_err();
             assert_eq!(error.down_reason(), Some(&Reason::Stopped), "{shutdown}");
-            says(&error, &[&peer.node(), "already down", "stopped by its origin"]);
+            says(&error, &[&peer.node(), "already down", &Reason::Stopped.to_string()]);
         }
     }
     goes_on(&nodes[0]).await;
@@ -101,7 +101,7 @@ async fn stopping_while_booting_ends_the_process(nodes: Nodes) -> peer::Result {
             let error = notices.recv().await?.outcome.unwrap_err();
             assert!(error.is_boot_failed());
             assert_eq!(error.down_reason(), Some(&Reason::Stopped));
-            says(&error, &[&peer.node(), "while booting", "stopped by its origin"]);
+            says(&error, &[&peer.node(), &Reason::Stopped.to_string()]);
         }
     }
     goes_on(&nodes[0]).await;

@@ -2,12 +2,17 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::dumps::{below, bundles, dumping, text};
+use crate::outcomes::faults_in;
 use crate::process::{Folder, says};
 use crate::runs::start;
+
+/// The deadline for all runs that shrink one finding.
+const SHRINKING: Duration = Duration::from_secs(600);
 
 /// The directory and the content of the only summary so far.
 pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {
@@ -20,18 +25,22 @@ pub fn summary(folder: &Folder) -> Option<(PathBuf, Value)> {
 pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
     let folder = Folder::new();
     runner.env("PEER_CAMPAIGN", "1 h").env("XDG_RUNTIME_DIR", folder.path("")).env("PEER_JOBS", "2");
-    let mut run = start(dumping(runner, &folder), &["campaign::forgetful"], None);
-    run.says("shrunk to 1 fault, which failed 10 of 10 runs");
+    let run = start(dumping(runner, &folder), &["campaign::forgetful"], None);
+    let is_shrunk =
+        async || summary(&folder).is_some_and(|(_, summary)| summary["findings"][0]["shrunk"]["runs"] == 10);
+    peer::block_on(peer::eventually(SHRINKING, is_shrunk)).unwrap();
     run.interrupt();
     let ran = run.ended();
     assert_ne!(ran.code, Some(0));
-    ran.says(&["has a new finding: ", "the data is lost", "the campaign stopped after", "of 1h: "]);
+    ran.says(&["the data is lost"]);
     let ((directory, summary), [(bundle, _)]) = (summary(&folder).unwrap(), bundles(&folder));
     let (finding, shrunk) = (&summary["findings"][0], text(bundle.join("shrunk.txt")));
     assert_eq!((summary["event"].as_str(), finding["shrunk"]["schedule"].as_str()), (Some("stopped"), Some(&*shrunk)));
+    assert!(finding["shrunk"]["complete"] == true && finding["shrunk"]["failed"] == 10, "{summary}");
+    assert_eq!(faults_in(bundle.join("shrunk.txt")).len(), 1);
     assert_eq!(
         directory.join(finding["bundle"].as_str().unwrap()).canonicalize().unwrap(),
         bundle.canonicalize().unwrap()
     );
-    says(text(directory.join("index.html")), &["the data is lost", "stopped after", &shrunk]);
+    says(text(directory.join("index.html")), &["the data is lost", &shrunk]);
 }

@@ -13,11 +13,13 @@ pub mod installed;
 mod late;
 mod lifeline;
 pub mod network;
+pub mod outcomes;
 mod peers;
 mod process;
 pub mod runs;
 pub mod sshd;
 pub mod suite;
+pub mod wording;
 
 pub use driven::*;
 pub use inherited::*;

@@ -1,0 +1,22 @@
+//! Words of the product that several targets need, because no typed value or stored field tells the outcome.
+
+/// A peer ended although nobody had asked for that.
+pub const WENT_DOWN: &str = "went down";
+
+/// A peer crashed or hung during its stop.
+pub const FAILED_STOP: &str = "did not stop gracefully";
+
+/// A cluster answered no request after a fault, not even a read.
+pub const NO_SUCCESS: &str = "no operation succeeded";
+
+/// A start is refused, because its readiness check succeeds without it.
+pub const EARLIER_SERVER: &str = "an earlier server";
+
+/// A start is refused, because the address of its readiness check is in use. That address follows.
+pub const ALREADY_LISTENS: &str = "another process already listens on";
+
+/// Ends the note on a console that a stop needed SIGKILL.
+pub const KILLED_BY_STOP: &str = ": killed";
+
+/// Marks the warning about a process that a peer has left behind.
+pub const LEAKED: &str = "leaked";
