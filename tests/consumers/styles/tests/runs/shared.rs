@@ -11,6 +11,9 @@ const ONCE: [(Runner, &str, &str); 5] = [
     (Runner::Nextest, "hooks_main", "shared"),
 ];
 
+/// Only these words tell, under every runner, that the crash of a fixture has failed the run.
+const UNEXPECTED_CRASH: &str = "crashed, which no test expected";
+
 fn all(threads: u32, mode: &str, check: impl Fn(&Ran, &str)) {
     for (runner, target, group) in ONCE {
         println!("{runner:?}, {target}, {group}");
@@ -103,7 +106,7 @@ fn the_death_of_the_host_fails_the_later_tests() {
 fn a_guard_in_the_init_hook_excuses_no_crash() {
     for (runner, target, group) in ONCE {
         let ran = Run::start(runner, target, &[&format!("guarded_{}", &group[..1])], 1, "").finish();
-        assert!(!ran.has_passed && ran.text.contains("crashed, which no test expected"), "{}", ran.text);
+        assert!(!ran.has_passed && ran.text.contains(UNEXPECTED_CRASH), "{}", ran.text);
     }
 }
 
@@ -119,7 +122,7 @@ fn a_test_may_allow_the_crash_of_a_shared_server() {
 fn a_crash_heads_the_report_of_the_test_that_it_broke() {
     all(1, "segv", |ran, group| {
         let section = ran.section(&format!("groups::{group}::b")).expect(&ran.text);
-        let cause = section.split_once("later, peer test").expect(section).0;
+        let cause = section.split_once(&format!("test `groups::{group}::b`")).expect(section).0;
         assert!(!ran.has_passed && cause.contains(&planted("segv")), "{}", ran.text);
     });
 }
@@ -131,7 +134,7 @@ fn a_crash_that_no_test_notices_fails_the_run_despite_retries() {
         let filters = [&format!("{group}::a"), &format!("{group}::b"), "--retries=1"];
         let ran = Run::start(runner, target, &filters[..if runner == Runner::Nextest { 3 } else { 2 }], 1, "unnoticed")
             .finish();
-        assert!(!ran.has_passed && ran.text.contains("crashed, which no test expected"), "{}", ran.text);
+        assert!(!ran.has_passed && ran.text.contains(UNEXPECTED_CRASH), "{}", ran.text);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The verdict and the first cause do not depend on how a test is written.
 
-use peer::block_on;
+use peer::{Reason, block_on};
 
 use crate::run::{LONG, RUNNERS, Ran, Run, Runner, executable, planted, send};
 
@@ -42,12 +42,12 @@ fn names_the_line(scenario: &str, bug: &str, what: &str) {
 
 #[test]
 fn a_crash() {
-    names_the_line("segv", "segv", "went down: killed by signal 11 (SIGSEGV)");
+    names_the_line("segv", "segv", &Reason::Killed(11).to_string());
 }
 
 #[test]
 fn a_crash_that_the_test_does_not_notice() {
-    names_the_line("unnoticed", "segv", "went down: killed by signal 11 (SIGSEGV)");
+    names_the_line("unnoticed", "segv", &Reason::Killed(11).to_string());
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn a_crash_behind_another_thread_gets_one_report() {
         let ran = Run::start(Runner::Libtest, "failures", &[test], 1, "").finish();
         let section = ran.section(&format!("others::{test}")).and_then(|it| it.split("\ntest result").next());
         let section = section.expect(&ran.text);
-        assert!(section.contains(&planted("segv")) && section.matches("its bundle").count() == 1, "{section}");
+        assert!(section.contains(&planted("segv")) && section.matches("/index.html").count() == 1, "{section}");
     }
 }
 
@@ -127,11 +127,14 @@ fn a_time_out_attribute_gets_a_report() {
     }
 }
 
+/// Only these words mark the report of a test that has no verdict yet.
+const STILL_RUNNING: &str = "is still running after";
+
 #[test]
 fn a_plain_test_that_hangs_is_reported_while_it_runs() {
     let program = executable("failures").to_str().unwrap();
     let run = Run::of(&["env", "PEER_TIMETRAP_FACTOR=0.1", program, "hangs_for_ever"], "");
-    block_on(run.shell.wait_for_line("is still running after").timeout(LONG)).unwrap();
+    block_on(run.shell.wait_for_line(STILL_RUNNING).timeout(LONG)).unwrap();
     send("KILL", run.pid());
     let ran = run.finish();
     assert!(ran.text.contains(&planted("deadlock")), "{}", ran.text);
@@ -141,7 +144,7 @@ fn a_plain_test_that_hangs_is_reported_while_it_runs() {
 fn a_slow_plain_test_is_not_reported_for_a_panic_that_it_allows() {
     let program = executable("failures").to_str().unwrap();
     let ran = Run::of(&["env", "PEER_TIMETRAP_FACTOR=0.02", program, "is_slow_after_an_allowed_panic"], "").finish();
-    assert!(ran.has_passed && !ran.text.contains("is still running after"), "{}", ran.text);
+    assert!(ran.has_passed && !ran.text.contains(STILL_RUNNING), "{}", ran.text);
 }
 
 #[test]
@@ -156,7 +159,10 @@ fn a_plain_test_that_nextest_terminates_is_reported() {
 fn an_exit_outside_the_teardown_still_fails_the_test() {
     let says = |test, text: &str| {
         let section = other(Runner::Libtest, test);
-        assert!(section.contains("passed, but a node crashed unnoticed") && section.contains(text), "{section}");
+        let page = section.lines().find(|line| line.ends_with("/index.html")).expect(&section);
+        let summary =
+            std::fs::read_to_string(page[page.find('/').unwrap()..].replace("index.html", "summary.json")).unwrap();
+        assert!(summary.contains(r#""verdict":"crashed""#) && section.contains(text), "{section}");
     };
     says("goes_on_after_a_drop", "note: the test had just dropped `failures-others-goes_on_after_a_drop-");
     says("kills_the_leader", "the leader is gone");
@@ -167,7 +173,7 @@ fn an_exit_outside_the_teardown_still_fails_the_test() {
 fn a_teardown_excuses_no_trap() {
     for test in ["dangles_plain", "dangles_annotated", "dangles_after_an_error"] {
         let ran = Run::start(Runner::Libtest, "failures", &[test], 1, "").finish();
-        let headline = ran.text.lines().find(|line| line.contains("killed by signal 11 (SIGSEGV)"));
+        let headline = ran.text.lines().find(|line| line.contains(&Reason::Killed(11).to_string()));
         assert!(!ran.has_passed && headline.is_some_and(|line| line.contains(&planted("dangle"))), "{}", ran.text);
     }
 }
