@@ -9,7 +9,13 @@ use std::process::Command;
 use peer::Crashes;
 use peer::prelude::*;
 
-const SEGV: &str = "killed by signal 11 (SIGSEGV)";
+fn segv() -> String {
+    Reason::Killed(11).to_string()
+}
+
+fn exited(status: i32) -> String {
+    Reason::Exited(status).to_string()
+}
 
 fn variable(name: &str) -> String {
     std::env::var(name).unwrap_or_default()
@@ -140,7 +146,7 @@ fn line(step: &str) -> String {
 #[peer_test(timetrap = "30m")]
 async fn changed_descriptors_hide_no_crash() {
     for change in ["redirect", "close", "close-all"] {
-        for (end, reason) in [("segv", SEGV), ("exit", "exit status 3")] {
+        for (end, reason) in [("segv", &segv()), ("exit", &exited(3))] {
             check("driven_unnoticed", &[("STEPS", &format!("{change} {end}"))], false, &[reason, &line(end)]);
         }
     }
@@ -151,13 +157,13 @@ async fn the_verdict_needs_no_tracing() {
     for (steps, kind) in
         [("redirect segv", ""), ("close-all segv", ""), ("close-all segv", "tcp"), ("default-handler segv", "")]
     {
-        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[SEGV]);
+        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[&segv()]);
     }
     for (steps, kind) in [("redirect exit", ""), ("close-all exit", "tcp")] {
-        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &["exit status 3"]);
+        check("driven_unnoticed", &[("STEPS", steps), ("AS", kind), ("PEER_TRACE", "off")], false, &[&exited(3)]);
     }
-    check("driven_call", &[("STEPS", "redirect segv")], false, &[SEGV, &line("segv")]);
-    check("driven_call", &[("STEPS", "close-all exit")], false, &["exit status 3"]);
+    check("driven_call", &[("STEPS", "redirect segv")], false, &[&segv(), &line("segv")]);
+    check("driven_call", &[("STEPS", "close-all exit")], false, &[&exited(3)]);
 }
 
 #[peer_test(timetrap = "30m")]
@@ -179,8 +185,8 @@ async fn a_server_that_closes_only_its_console_is_healthy() {
 
 #[peer_test(timetrap = "30m")]
 async fn a_segmentation_fault_during_the_last_stop_is_a_crash() {
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
-    check("driven_linked", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[SEGV]);
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[&segv()]);
+    check("driven_linked", &[("AS", "program"), ("STEPS", "segv-on-stop")], false, &[&segv()]);
 }
 
 #[peer_test(timetrap = "30m")]
@@ -195,15 +201,22 @@ async fn tracing_interrupts_no_read() {
 
 #[peer_test(timetrap = "30m")]
 async fn own_handlers_hide_no_crash() {
-    for (handler, reason) in [("default", SEGV), ("raising", SEGV), ("exiting", "exit status 70"), ("hanging", SEGV)] {
+    for (handler, reason) in
+        [("default", &segv()), ("raising", &segv()), ("exiting", &exited(70)), ("hanging", &segv())]
+    {
         check("driven_unnoticed", &[("STEPS", &format!("{handler}-handler segv"))], false, &[reason, &line("segv")]);
     }
-    check("driven_unnoticed", &[("BEFORE_ENTER", "raising-handler"), ("STEPS", "segv")], false, &[SEGV, &line("segv")]);
+    check(
+        "driven_unnoticed",
+        &[("BEFORE_ENTER", "raising-handler"), ("STEPS", "segv")],
+        false,
+        &[&segv(), &line("segv")],
+    );
 }
 
 #[peer_test(timetrap = "30m")]
 async fn programs_and_boots_have_a_line() {
-    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv")], false, &[SEGV, &line("segv")]);
+    check("driven_unnoticed", &[("AS", "program"), ("STEPS", "segv")], false, &[&segv(), &line("segv")]);
     check("driven_unnoticed", &[("AS", "program"), ("STEPS", "overflow")], false, &["overflow", &line("overflow")]);
     let overflow = ["overflowed its stack", &line("overflow")];
     check("driven_call", &[("PEER_TRACE", "on"), ("STEPS", "overflow")], false, &overflow);
@@ -217,9 +230,9 @@ async fn programs_and_boots_have_a_line() {
 #[peer_test(timetrap = "30m")]
 async fn a_node_overrides_the_crash_policy_of_its_test() {
     assert!(peer::start(StartOptions::new().crashes(Crashes::Fail)).await.unwrap_err().is_bad_option());
-    check("driven_strict", &[("STEPS", "exit")], false, &["exit status 3"]);
-    check("driven_attribute", &[("STEPS", "exit")], false, &["exit status 3"]);
-    check("driven_lenient", &[("STEPS", "exit")], true, &["exit status 3"]);
+    check("driven_strict", &[("STEPS", "exit")], false, &[&exited(3)]);
+    check("driven_attribute", &[("STEPS", "exit")], false, &[&exited(3)]);
+    check("driven_lenient", &[("STEPS", "exit")], true, &[&exited(3)]);
     check("driven_unnoticed", &[("STEPS", "redirect")], true, &["1 passed"]);
 }
 

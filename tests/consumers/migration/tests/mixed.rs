@@ -9,7 +9,7 @@ use std::thread;
 
 use peer::block_on;
 use peer::prelude::*;
-use support::{Client, Killing, Redis};
+use support::{Client, Killing, Redis, UNRECOGNISED, names_the_crash};
 
 static SHARED: LazyLock<Redis> = LazyLock::new(Redis::shared);
 
@@ -128,23 +128,28 @@ fn a_crash_heads_the_report_of_a_synchronous_test() {
     assert_eq!(ran.code, Some(101), "{}", ran.text);
     let section = ran.text.split_once("---- annotated_meets_a_crash stdout ----").expect(&ran.text).1;
     let lines: Vec<_> = section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY")).collect();
-    let failure = lines.iter().position(|line| line.contains("peer test `annotated_meets_a_crash` panicked at"));
+    let failure =
+        lines.iter().position(|line| line.contains("`annotated_meets_a_crash`") && line.contains("mixed.rs:"));
     // It precedes the standard message of the panic, too.
     for line in [lines[0], lines[failure.expect(&ran.text) - 1]] {
-        assert!(line.contains("went down: killed by signal 11 (SIGSEGV)"), "{}", ran.text);
+        assert!(names_the_crash(line), "{}", ran.text);
     }
 }
 
 #[test]
 fn a_stripped_executable_recognises_plain_tests_by_their_names() {
     let ran = failures::run_executable(&failures::changed_copy(r#"strip "$1""#), &["order_"]);
-    assert!(ran.code == Some(0) && !ran.text.contains("does not recognise"), "{}", ran.text);
+    assert!(ran.code == Some(0) && !ran.text.contains(UNRECOGNISED), "{}", ran.text);
 }
 
 #[test]
 fn a_synchronous_test_has_a_timetrap() {
     let ran = failures::run(&["annotated_hangs"]);
-    assert!(ran.code == Some(101) && ran.text.contains("timed out after"), "{}", ran.text);
+    assert!(
+        ran.code == Some(101) && ran.summary("annotated_hangs").contains(r#""verdict":"timed_out""#),
+        "{}",
+        ran.text
+    );
 }
 
 #[test]

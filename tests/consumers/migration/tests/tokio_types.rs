@@ -1,6 +1,8 @@
 //! A node whose tasks use each type of tokio that a report reads. `.ci/installs lowest` runs it with the oldest tokio.
 #![cfg(target_os = "linux")]
 
+mod support;
+
 use std::future::pending;
 use std::process::Command;
 use std::sync::Arc;
@@ -56,5 +58,7 @@ fn a_report_recognises_every_type() {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.env_clear().env("XDG_RUNTIME_DIR", priv_dir().unwrap()).env("PEER_DUMP_DIR", priv_dir().unwrap());
     let report = String::from_utf8(command.args(["--ignored", "--exact", "stuck"]).output().unwrap().stdout).unwrap();
-    assert!(report.contains("has a deadlock") && !report.contains("does not recognise"), "{report}");
+    // No node crashes, so the proof is that of a deadlock.
+    let is_proven = support::has_proof(&support::bundle_files(&priv_dir().unwrap(), "summary.json").concat());
+    assert!(is_proven && !report.contains(support::UNRECOGNISED), "{report}");
 }

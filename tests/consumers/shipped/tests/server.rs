@@ -25,7 +25,8 @@ async fn it_receives_and_sends_messages() -> peer::Result {
     let server = ct_peer!({ exec: SERVER }).await?;
     let replies = mailbox::<u32>("replies");
     server.send("numbers", 21_u32);
-    server.wait_for_line("[peer] a message waits in mailbox `numbers`").await?;
+    // The node notes that the mailbox is not open yet.
+    server.wait_for_line(|line: &str| line.starts_with("[peer] ") && line.contains("`numbers`")).await?;
     let () = server.apply("shipped", "double", (replies.address(),)).await?;
     assert_eq!([replies.recv().await?, mailbox("doubled").recv().await?], [42, 42]);
     Ok(())

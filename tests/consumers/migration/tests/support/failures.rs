@@ -7,7 +7,7 @@ use std::sync::{LazyLock, Mutex, OnceLock, mpsc};
 use peer::block_on;
 use peer::prelude::*;
 
-use crate::support::{Killing, Redis};
+use crate::support::{Killing, Redis, UNRECOGNISED, bundle_files, has_proof, names_the_crash};
 
 pub struct Ran {
     pub code: Option<i32>,
@@ -19,7 +19,7 @@ pub struct Ran {
 /// Runs the ignored tests that these arguments select, one after the other.
 pub fn run(arguments: &[&str]) -> Ran {
     let ran = run_executable(&std::env::current_exe().unwrap(), arguments);
-    assert!(!ran.text.contains("does not recognise"), "{}", ran.text);
+    assert!(!ran.text.contains(UNRECOGNISED), "{}", ran.text);
     ran
 }
 
@@ -68,20 +68,26 @@ impl Ran {
     }
 
     fn reports(&self) -> Vec<String> {
-        fn below(path: &Path) -> Vec<PathBuf> {
-            let entries = std::fs::read_dir(path).into_iter().flatten().map(|entry| entry.unwrap().path());
-            entries.flat_map(|path| if path.is_dir() { below(&path) } else { vec![path] }).collect()
-        }
-        let reports = below(&self.bundles).into_iter().filter(|path| path.ends_with("report.txt"));
-        reports.map(|path| std::fs::read_to_string(path).unwrap()).collect()
+        bundle_files(&self.bundles, "report.txt")
     }
 
-    /// The first line of the last section about this test, after any facts. Redis listens before it logs the warnings
-    /// of its start, so those are facts in some runs.
-    fn head(&self, test: &str) -> &str {
+    /// The `summary.json` of the test with this full name. It is empty if the test has no bundle.
+    pub fn summary(&self, test: &str) -> String {
+        let name = format!(r#""name":"{test}""#);
+        bundle_files(&self.bundles, "summary.json").into_iter().find(|it| it.contains(&name)).unwrap_or_default()
+    }
+
+    /// The lines from the last section about this test on.
+    fn section(&self, test: &str) -> impl Iterator<Item = &str> {
         let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
-        let is_fact = |line: &str| line == "the cause is unknown; facts about the nodes:" || line.contains("` warned ");
-        section.lines().skip(1).find(|line| !line.starts_with("DIRECTORY") && !is_fact(line)).unwrap()
+        section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY"))
+    }
+
+    /// The line in which the report names the test's failure, if there is a report that blames no node.
+    fn own_failure(&self, test: &str) -> Option<&str> {
+        let (summary, name) = (self.summary(&format!("failures::{test}")), format!("`failures::{test}`"));
+        let line = self.section(test).take_while(|line| !names_the_crash(line)).find(|line| line.contains(&name));
+        line.filter(|line| summary.contains(line) && !has_proof(&summary))
     }
 
     #[track_caller]
@@ -93,8 +99,9 @@ impl Ran {
 
     #[track_caller]
     fn is_headed_by_the_crash(&self, test: &str) {
-        assert!(self.head(test).contains("went down: killed by signal 11 (SIGSEGV)"), "{}", self.text);
-        assert!(self.reports().iter().any(|report| report.contains(self.head(test))), "{}", self.text);
+        let head = self.section(test).next().unwrap();
+        assert!(names_the_crash(head), "{}", self.text);
+        assert!(self.reports().iter().any(|report| report.contains(head)), "{}", self.text);
     }
 }
 
@@ -196,8 +203,10 @@ fn a_run_that_passes_leaves_no_directory_and_no_bundle() {
 #[test]
 fn all_tests_of_a_failed_run_keep_their_directories() {
     let ran = run(&["healthy_passes", "wrong_by_panic"]);
-    assert!(ran.has(101, 2, 1).head("wrong_by_panic").starts_with("test `failures::wrong_by_panic` panicked at"));
-    let is_named = |directory: &&PathBuf| ran.text.contains(&format!("its directory: {}", directory.display()));
+    let failure = ran.has(101, 2, 1).own_failure("wrong_by_panic").expect(&ran.text);
+    assert!(failure.starts_with("test `failures::wrong_by_panic` panicked at"), "{}", ran.text);
+    let is_named =
+        |directory: &&PathBuf| ran.section("wrong_by_panic").any(|line| line.ends_with(directory.to_str().unwrap()));
     assert_eq!(ran.directories().iter().filter(is_named).count(), 1, "{}", ran.text);
     // With `--show-output`, each test's section has the output of its own server.
     let (passed, failed) = ran.text.split_once("\nfailures:\n").unwrap();
@@ -208,8 +217,8 @@ fn all_tests_of_a_failed_run_keep_their_directories() {
 fn a_test_that_returns_an_error_of_its_own_has_a_report() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
     let (ran, reports) = (run(&["wrong_by_error", "healthy_passes"]), usize::from(is_linked_by_lld()));
-    let head = ran.has(101, 2, reports).head("wrong_by_error");
-    assert_eq!(head.starts_with("test `failures::wrong_by_error` failed"), is_linked_by_lld(), "{}", ran.text);
+    let failure = ran.has(101, 2, reports).own_failure("wrong_by_error");
+    assert_eq!(failure.is_some(), is_linked_by_lld(), "{}", ran.text);
     let parent = ran.directories()[0].parent().unwrap().display().to_string();
     assert!(ran.text.contains(&format!("keep their directories in {parent}; ")), "{}", ran.text);
     run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, reports + 1);
@@ -231,9 +240,8 @@ fn mistaken_by_failure() -> peer::Result {
 #[test]
 fn a_test_that_returns_a_failure_has_a_report_with_any_linker() {
     let ran = run(&["mistaken_by_failure", "healthy_passes"]);
-    assert!(
-        ran.has(101, 2, 1).head("mistaken_by_failure").starts_with("test `failures::mistaken_by_failure` failed at")
-    );
+    let failure = ran.has(101, 2, 1).own_failure("mistaken_by_failure");
+    assert!(failure.is_some_and(|line| line.contains("support/failures.rs:")), "{}", ran.text);
 }
 
 static PID: Mutex<u32> = Mutex::new(0);
@@ -294,7 +302,7 @@ fn an_unrecognised_libtest_is_named_and_hides_no_crash() {
     );
     let ran = run_executable(&copy, &["failures::passes_after_a_crash", "healthy_passes"]);
     ran.has(101, 2, 1).is_headed_by_the_crash("passes_after_a_crash");
-    assert_eq!(ran.text.matches("`peer` does not recognise this version of libtest").count(), 1, "{}", ran.text);
+    assert_eq!(ran.text.matches(&format!("{UNRECOGNISED} libtest")).count(), 1, "{}", ran.text);
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
     assert!(ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"), "{}", ran.text);
 }
@@ -304,7 +312,7 @@ fn a_stripped_and_renamed_executable_hides_no_crash() {
     let copy = changed_copy(r#"strip "$1" && cp "$1" "$(dirname "$1")/renamed""#).with_file_name("renamed");
     for test in ["failures::passes_after_a_crash", "a_thread_loses_its_server"] {
         let ran = run_executable(&copy, &[test]);
-        assert!(ran.code == Some(101) && ran.text.contains("killed by signal 11 (SIGSEGV)"), "{}", ran.text);
+        assert!(ran.code == Some(101) && names_the_crash(&ran.text), "{}", ran.text);
     }
     assert!(run_executable(&copy, &["healthy_"]).has(0, 0, 0).text.contains("2 passed"));
 }
@@ -353,13 +361,13 @@ fn a_static_server_keeps_its_directory_until_the_executable_exits() {
 fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     let ran = run(&["static_1", "static_3", "static_4"]);
     ran.has(101, 1, 1).is_headed_by_the_crash("static_4_knows_only_its_port");
-    assert!(ran.text.contains("1 node of the whole executable:"), "{}", ran.text);
+    assert!(ran.text.contains(" of the whole executable:"), "{}", ran.text);
     // This test has a healthy server of its own, and its failure is not about a connection.
     let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
-    assert!(ran.head("wrong_by_panic").starts_with("test `"), "{}", ran.text);
+    assert!(ran.own_failure("wrong_by_panic").is_some(), "{}", ran.text);
     assert!(ran.reports()[0].contains("perhaps unrelated: `peer-"), "{}", ran.text);
     let ran = run(&["static_1", "static_3"]);
-    assert!(ran.has(0, 0, 0).text.contains("; it is not linked to a test"), "{}", ran.text);
+    assert!(names_the_crash(&ran.has(0, 0, 0).text), "{}", ran.text);
 }
 
 pub static LINKED: LazyLock<Redis> = LazyLock::new(|| announced(Redis::new()));
@@ -390,7 +398,7 @@ fn a_linked_server_in_a_static_outlives_its_plain_test() {
         "{}",
         ran.text
     );
-    assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("so the run fails"));
+    assert!(run(&["linked_1", "linked_3"]).has(101, 1, 0).text.contains("no test expected this, so the run fails"));
 }
 
 #[test]
@@ -429,7 +437,11 @@ fn static_5_restarts_it() {
 #[test]
 fn a_restart_does_not_hide_the_crash_of_a_static_server() {
     let ran = run(&["static_1", "static_3", "static_5"]);
-    assert!(ran.has(0, 0, 0).text.contains("(SIGSEGV); it is not linked to a test"), "{}", ran.text);
+    assert!(
+        ran.has(0, 0, 0).text.contains(&format!("{}; it is not linked to a test", Reason::Killed(11))),
+        "{}",
+        ran.text
+    );
 }
 
 static TOOL: OnceLock<Peer> = OnceLock::new();
@@ -452,8 +464,9 @@ fn tool_2_is_wrong() {
 #[test]
 fn the_exit_status_of_a_tool_is_not_blamed() {
     let ran = run(&["tool_1", "tool_2"]);
-    // The only mention is the warning at the exit.
-    assert!(ran.code == Some(101) && ran.text.matches("went down").count() == 1, "{}", ran.text);
+    // Only the list of nodes and the warning at the exit mention it.
+    assert!(ran.code == Some(101) && ran.text.matches(&Reason::Exited(1).to_string()).count() == 2, "{}", ran.text);
+    assert!(ran.own_failure("tool_2_is_wrong").is_some(), "{}", ran.text);
     assert!(ran.text.contains("no match; the test neither requested nor read this exit"), "{}", ran.text);
 }
 
@@ -482,7 +495,7 @@ fn exits_while_a_server_is_down() {
 #[test]
 fn an_exit_does_not_hide_the_crash_in_a_running_test() {
     let ran = run(&["exits_while_a_server_is_down", "--nocapture"]);
-    assert!(ran.has(101, 1, 0).text.contains("no test expected this"), "{}", ran.text);
+    assert!(names_the_crash(&ran.has(101, 1, 0).text), "{}", ran.text);
 }
 
 #[test]

@@ -3,10 +3,33 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::process::Command;
 
 use peer::block_on;
 use peer::prelude::*;
+
+/// From the note about an unknown version of a library. One test expects it, so the checks for its absence stay valid.
+pub const UNRECOGNISED: &str = "`peer` does not recognise this version of";
+
+/// Whether `text` names the end that [`Redis::crash`] causes.
+pub fn names_the_crash(text: &str) -> bool {
+    text.contains(&Reason::Killed(11).to_string())
+}
+
+/// The contents of the files with this name in all bundles below `path`.
+pub fn bundle_files(path: &Path, name: &str) -> Vec<String> {
+    if path.ends_with(name) {
+        return vec![std::fs::read_to_string(path).unwrap()];
+    }
+    let entries = std::fs::read_dir(path).into_iter().flatten();
+    entries.flat_map(|entry| bundle_files(&entry.unwrap().path(), name)).collect()
+}
+
+/// Whether a `summary.json` has a proven first cause.
+pub fn has_proof(summary: &str) -> bool {
+    summary.contains(r#""class":"proof""#)
+}
 
 pub struct Redis {
     pub peer: Peer,

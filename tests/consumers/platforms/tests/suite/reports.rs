@@ -1,5 +1,6 @@
 //! What a report says about a panic, a crash and a deadlock.
 
+use std::path::Path;
 use std::sync::{Barrier, Mutex};
 
 use peer::prelude::*;
@@ -14,19 +15,22 @@ fn line((file, source): (&str, &str), comment: &str) -> String {
     format!("{file}:{}:", source.lines().position(|line| line.ends_with(comment)).unwrap() + 1)
 }
 
-/// Runs a test that must fail and leave a bundle.
-fn report(test: &str) -> peer::Result<String> {
+/// Runs a test that must fail and leave a bundle. Returns its output and its `summary.json`.
+fn report(test: &str) -> peer::Result<(String, String)> {
     let mut command = child::command(&format!("reports::{test}"));
     let output = command.env("PEER_DUMP_DIR", priv_dir()?).env("XDG_RUNTIME_DIR", priv_dir()?).output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    let bundle = text.lines().find_map(|line| line.split_once("its bundle: "));
-    assert!(!output.status.success() && bundle.is_some_and(|(_, page)| std::fs::exists(page).unwrap()), "{text}");
-    Ok(text)
+    let page =
+        text.lines().filter(|line| line.ends_with("/index.html")).find_map(|line| Some(&line[line.find('/')?..]));
+    let page = Path::new(page.expect(&text));
+    assert!(!output.status.success() && page.exists(), "{text}");
+    let summary = std::fs::read_to_string(page.with_file_name("summary.json"))?;
+    Ok((text, summary))
 }
 
 #[peer_test]
 async fn a_panic_has_its_line() -> peer::Result {
-    let text = report("panicking")?;
+    let (text, _) = report("panicking")?;
     assert!(text.contains(&line(OWN, "// the panic")), "{text}");
     Ok(())
 }
@@ -34,8 +38,8 @@ async fn a_panic_has_its_line() -> peer::Result {
 #[peer_test]
 async fn a_crash_has_its_signal_and_with_glibc_its_line() -> peer::Result {
     for (test, source) in [("crashing_node", OWN), ("crashing_server", MAIN)] {
-        let text = report(test)?;
-        assert!(text.contains("(SIGSEGV)"), "{text}");
+        let (text, _) = report(test)?;
+        assert!(text.contains(&Reason::Killed(libc::SIGSEGV).to_string()), "{text}");
         assert_eq!(text.contains(&line(source, "// the crash")), !is_portable(), "{text}");
     }
     Ok(())
@@ -43,8 +47,8 @@ async fn a_crash_has_its_signal_and_with_glibc_its_line() -> peer::Result {
 
 #[peer_test]
 async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
-    let text = report("deadlocking")?;
-    let is_explained = text.contains("has a deadlock") && text.contains(&line(OWN, "// the deadlock"));
+    let (text, summary) = report("deadlocking")?;
+    let is_explained = summary.contains(r#""class":"proof""#) && text.contains(&line(OWN, "// the deadlock"));
     assert!(text.contains("take_a_lock") && is_explained != is_portable(), "{text}");
     Ok(())
 }
