@@ -36,7 +36,7 @@ pub(super) struct Inspection {
 
 impl Inspection {
     /// Inspects a node, spending at most `budget` on reading tasks. `earlier` is the node's memory as copied while the
-    /// test waited for an answer.
+    /// test waited for an answer, and may take as long again.
     pub(super) fn of(
         (sample, process): (&Sample, Option<(u32, &Baseline)>),
         threads: &[Thread],
@@ -79,7 +79,8 @@ impl Inspection {
                     node.actors.iter_mut().for_each(|actor| actor.progress = Progress::None);
                 }
                 if let Some((tasks, earlier)) = tasks.as_ref().zip(earlier) {
-                    node.read_copies(tasks, earlier, &users, budget / 4);
+                    // Most of the time goes into types, and those of a cancelled handler are first needed here.
+                    node.read_copies(tasks, earlier, &users, budget);
                 }
                 node.unrecognised = tasks.filter(|_| has_runtime).map(|tasks| tasks.unrecognised()).unwrap_or_default();
             }
@@ -150,6 +151,7 @@ impl Inspection {
             let before = older.read(watched.task);
             then.actors.extend(watched.since(&before));
         }
+        self.notes.extend(then.notes);
         self.earlier = Some(then.actors);
     }
 }
