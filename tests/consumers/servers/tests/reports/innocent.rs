@@ -39,8 +39,9 @@ macro_rules! innocent {
                     assert_eq!(report.head(), Head::Nothing);
                     for node in list(&report.summary["nodes"]) {
                         assert!(list(&node["stacks"]).any(|stack| stack["kind"] == "task"), "{node}");
-                        assert_eq!(list(&node["notes"]).next(), None);
                     }
+                    // A note on missing tasks names the setting that would show them.
+                    assert!(!report.notes().contains("opt-level") && !report.notes().contains("debug = true"));
                 }
             }
         )*}
