@@ -49,7 +49,7 @@ async fn the_kernel_is_named_when_memory_runs_out() -> peer::Result {
     };
     let node = ct_peer!({ peer_down: PeerDown::Continue }).await?;
     let killed = node.call(load, (group.0.clone(),)).await.unwrap_err();
-    says(killed, &["killed by signal 9 (SIGKILL): memory ran out"]);
+    says(killed, &[&format!("{}: memory ran out", Reason::Killed(9))]);
     node.gone().await;
     Ok(())
 }

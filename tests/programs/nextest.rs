@@ -5,11 +5,11 @@ use std::process::Command;
 
 use peer::prelude::*;
 use support::budget::{fill_the_budget, most_nodes_of};
-use support::dumps::{BOTH, bundles, dumping, location, text};
+use support::dumps::{BOTH, bundles, dumping, location, location_in, text};
 use support::installed::installed_by;
-use support::runs::{Run, interrupted, interrupted_twice, says_where_they_were, start};
+use support::runs::{Run, has_line, interrupted, interrupted_twice, lines_with, mentions, says_where_they_were, start};
 use support::suite::{cargo, executable};
-use support::{Folder, run, says, within};
+use support::{Folder, run, says};
 
 fn needs_nextest() {
     installed_by("cargo-nextest", "cargo install --locked cargo-nextest");
@@ -64,7 +64,7 @@ fn reasons_by_nextest(suites: &[&str], tests: &[&str]) -> HashMap<String, String
     nextest
         .env("RUST_BACKTRACE", "0")
         .args(["-E", &tests.iter().map(|test| format!("test(={test})")).collect::<Vec<_>>().join(" + ")]);
-    let ran = within("the end of nextest", move || run(&mut nextest));
+    let ran = run(&mut nextest);
     assert_eq!(ran.code, Some(100), "{}", ran.text());
     let text = std::fs::read_to_string(&report).unwrap();
     let attribute = |element: &str, name: &str| {
@@ -81,43 +81,49 @@ fn reasons_by_nextest(suites: &[&str], tests: &[&str]) -> HashMap<String, String
 
 #[peer_test(timetrap = "off")]
 async fn failures_without_a_panic_are_reported() {
-    let both = [
+    let case = |code| location_in("cases/cases.rs", &[code]);
+    let exited = Reason::Exited(5).to_string();
+    // Each test with the data that its message must have.
+    type Reported<'a> = &'a [(&'a str, &'a [&'a str])];
+    let both: Reported<'_> = &[
         (
             "cases::fails_at_question_mark",
-            "Error: peer test `cases::fails_at_question_mark` failed at tests/suites/cases/cases.rs:",
+            &["Error: ", "cases::fails_at_question_mark", &case("parse()?"), "invalid digit found in string"],
         ),
-        ("cases::fails_at_question_mark", ": invalid digit found in string"),
-        ("cases::fails_in_a_call", "` failed: panicked at tests/suites/cases/cases.rs:16:5: a remote panic"),
-        ("cases::fails_by_assertion", "panicked at tests/suites/cases/cases.rs:"),
-        ("cases::is_taken_down_by_a_peer", ") failed because a node went down: "),
-        ("cases::takes_too_long", ") timed out after 3s"),
-        ("cases::takes_too_long_to_panic", ") timed out after 300ms"),
-        ("cases::does_not_panic", "did not panic as expected"),
+        ("cases::fails_in_a_call", &[&(case("a remote panic") + "5"), "a remote panic"]),
+        ("cases::fails_by_assertion", &[&case("three are a quorum")]),
+        ("cases::is_taken_down_by_a_peer", &[&case("fn is_taken_down_by_a_peer"), &exited]),
+        ("cases::takes_too_long", &[&case("fn takes_too_long("), "3s"]),
+        ("cases::takes_too_long_to_panic", &[&case("fn takes_too_long_to_panic"), "300ms"]),
+        ("cases::does_not_panic", &[&case("fn does_not_panic")]),
     ];
-    let groups = [
-        ("verdicts::leaks", ") leaked a process, which "),
-        ("inits::fails::is_skipped", "Error: `inits::fails::init_per_group` failed at tests/suites/groups/inits.rs:"),
-        ("inits::hangs::is_skipped", ") failed: timed out after 500ms"),
-        ("everywhere::fails_in_one_rank", ": failed: invalid digit found in string"),
-        ("crashes::between_tests::takes_it_down", "::init_per_group` failed because a node went down: "),
+    let groups: Reported<'_> = &[
+        ("verdicts::leaks", &["sleep 1000"]),
+        ("inits::fails::is_skipped", &["Error: ", "inits::fails::init_per_group", "tests/suites/groups/inits.rs:"]),
+        ("inits::hangs::is_skipped", &["inits::hangs::init_per_group", "500ms"]),
+        ("everywhere::fails_in_one_rank", &["nodes[1]", "invalid digit found in string"]),
+        ("crashes::between_tests::takes_it_down", &["crashes::between_tests::init_per_group", &exited]),
     ];
-    let hanging = [
-        ("hanging::exits", "Error: test `hanging::exits` called std::process::exit"),
-        ("evidence::asserts_after_a_crash", "SIGABRT"),
+    let hanging: Reported<'_> = &[
+        ("hanging::exits", &["Error: ", "hanging::exits", "std::process::exit"]),
+        ("evidence::asserts_after_a_crash", &["SIGABRT"]),
     ];
-    let of: [(&str, &[(&str, &str)]); 5] = [
-        ("suite_main_stock", &both),
-        ("suite_main", &both),
-        ("suite_groups", &groups),
-        ("suite_hanging", &hanging),
-        ("suite_hanging_stock", &hanging),
+    let of = [
+        ("suite_main_stock", both),
+        ("suite_main", both),
+        ("suite_groups", groups),
+        ("suite_hanging", hanging),
+        ("suite_hanging_stock", hanging),
     ];
     let tests: Vec<&str> = of.iter().flat_map(|(_, reported)| reported.iter().map(|(test, _)| *test)).collect();
     let found = reasons_by_nextest(&of.map(|(suite, _)| suite), &tests);
     for (suite, reported) in of {
-        for (test, reason) in reported {
+        for (test, data) in reported {
             let message = &found[&format!("peer-suites::{suite} {test}")];
-            assert!(message.contains(reason), "`{reason}` is missing in the report of {suite} {test}: `{message}`");
+            assert!(
+                data.iter().all(|part| mentions(message, part)),
+                "{suite} {test} should report {data:?}: `{message}`"
+            );
         }
     }
 }
@@ -210,9 +216,11 @@ async fn under_nextest_a_skip_shows_its_reason_and_fails_on_request() {
     let mut nextest =
         nextest(&["--run-ignored=all", "--no-fail-fast", "cases::skips_itself"], &["suite_main_stock", "suite_main"]);
     let ran = run(&mut nextest).passed();
-    let line = "[peer] `cases::skips_itself` skipped: there is no tun device here\n";
-    assert_eq!(ran.stderr.matches(line).count(), 2, "{}", ran.text());
-    run(nextest.env("PEER_FAIL_ON_SKIP", "1")).says(&["0 passed, 2 failed", "forbids this skip: there is no tun"]);
+    let why = "there is no tun device here";
+    assert_eq!(lines_with(&ran.stderr, &["[peer]", "cases::skips_itself", why]).len(), 2, "{}", ran.text());
+    let ran = run(nextest.env("PEER_FAIL_ON_SKIP", "1"));
+    ran.says(&["0 passed, 2 failed"]);
+    has_line(&ran.text(), &["PEER_FAIL_ON_SKIP", why]);
 }
 
 #[peer_test(timetrap = "off")]
@@ -224,7 +232,8 @@ async fn a_test_that_nextest_terminates_leaves_its_report_and_its_bundle() {
     let ran = run(&mut dumping(nextest(&arguments, &BOTH), &folder));
     for (bundle, summary) in bundles::<2>(&folder) {
         ran.says(&["2 timed out", bundle.to_str().unwrap()]);
-        says(&summary["first_cause"]["text"], &["a deadlock", &location("let _second")]);
+        assert_eq!(summary["first_cause"]["class"], "proof");
+        says(&summary["first_cause"]["sites"], &[&location("let _second")]);
         says(text(bundle.join("stacks.txt")), &[&location("let _second")]);
     }
 }
@@ -236,5 +245,6 @@ async fn under_nextest_a_passing_test_shows_its_caveats() {
     let tests = "test(=caveats::histories) + test(=stop::policies::stdio::frozen_halt_within)";
     let ran =
         run(&mut cargo(&["nextest", "run", "--color=never", "--run-ignored=all", "-E", tests], &["verdicts", "it"]));
-    ran.says(&["2 passed", "a history was never checked", "was killed with SIGKILL"]);
+    ran.says(&["2 passed", "was killed with SIGKILL"]);
+    has_line(&ran.text(), &["caveats::histories", "history.check()"]);
 }

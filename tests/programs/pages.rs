@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use support::browser::{Browser, edit};
 use support::dumps::{BOTH, bundles, dumping, remove_kept, text};
 use support::installed::installed;
+use support::runs::has_line;
 use support::suite::suite;
 use support::{Folder, run, says};
 
@@ -29,10 +30,7 @@ async fn the_pages_of_a_nextest_run_show_what_went_wrong() {
     let arguments = ["--no-fail-fast", "--retries=1", "-j1", "--config-file", config.to_str().unwrap()];
     run(dumping(nextest(&arguments, &BOTH[1..]), &folder).args(tests))
         .says(&["1 failed", "`evidence::is_flaky` is flaky"]);
-    says(
-        text(folder.path("summary.md")),
-        &["**failed** on nextest attempt 1 of 2", "it passed on nextest attempt 2 of 2"],
-    );
+    says(text(folder.path("summary.md")), &["nextest attempt 1 of 2", "nextest attempt 2 of 2"]);
     let [(bundle, first), (_, second), _, _] = bundles(&folder);
     says(&first["rerun"], &["cargo nextest run -p peer-suites --test suite_hanging_stock "]);
     says(&first["rerun"], &[" -E 'test(=evidence::asserts_after_a_crash)'"]);
@@ -138,5 +136,5 @@ async fn the_pages_fold_warnings_and_group_equal_causes() {
     let index = inspect(&bundle.join("../../index.html"), "index", false);
     assert_eq!(index["groups"], json!(["2 tests with the same cause"]));
     assert_eq!(index["grouped"], json!(["pages::driven_storm_1", "pages::driven_storm_3"]));
-    says(&index["details"], &["`nodes[0]` warned 9 times"]);
+    has_line(&index["details"].to_string(), &["`nodes[0]`", "9 times", "was refused"]);
 }

@@ -88,9 +88,11 @@ async fn driven_crashed_backend() -> peer::Result {
 #[peer_test]
 fn the_crash_of_a_backend_is_a_fact() {
     installed("postgres", PACKAGE);
-    let text = run(&mut driven!("driven_crashed_backend")).failed().text();
-    let is_fact = |line: &str| line.starts_with("  `") && line.contains("` logged at ");
-    assert!(text.lines().any(|line| is_fact(line) && line.contains("was terminated by signal 11")), "{text}");
+    let folder = Folder::new();
+    let ran = run(&mut dumps::dumping(driven!("driven_crashed_backend"), &folder)).failed();
+    let [(_, summary)] = dumps::bundles(&folder);
+    assert_eq!(summary["first_cause"]["class"], "unknown", "{}", ran.text());
+    says(&summary["first_cause"]["text"], &["was terminated by signal 11"]);
 }
 
 /// Returns the last number that the client printed.

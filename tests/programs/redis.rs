@@ -77,7 +77,8 @@ async fn a_redis_that_cannot_start_says_why() {
     let options = redis(&folder, taken.local_addr().unwrap().port()).ready(Ready::Line("Ready to accept"));
     let error = refused(peer::start_link(patient(options))).await;
     assert_eq!(error.down_reason(), Some(&Reason::Exited(1)), "{error}");
-    says(&error, &["ended before it was ready", "redis-server", "Address already in use"]);
+    assert!(error.is_boot_failed(), "{error}");
+    says(&error, &["redis-server", "Address already in use"]);
 }
 
 #[peer_test]
