@@ -456,3 +456,34 @@ fn a_consequence_of_a_failure_is_not_its_cause() {
         says(&summary["cause"], &["no quorum"]);
     }
 }
+
+#[peer_group]
+mod with_a_late_keeper {
+    use super::*;
+
+    /// Pauses its keeper for two seconds and crashes. So the origin learns the exit status late, as on a busy machine.
+    const SERVER: &str = "read _; kill -STOP $PPID; (sleep 2; kill -CONT $PPID) & kill -SEGV $$";
+
+    #[init_per_group]
+    async fn start() -> peer::Result<Peer> {
+        Ok(ct_peer!({ program: ("sh", ["-c", SERVER]), input: peer::Input::Fed }).await?)
+    }
+
+    #[peer_test]
+    #[ignore = "run by `the_crash_of_a_groups_server_heads_the_report_even_if_its_status_is_late`"]
+    async fn driven_request(server: &Peer) -> peer::Result {
+        let pid = server.os_pid().unwrap();
+        server.input("\n")?;
+        ended(pid).await;
+        Err("no reply".into())
+    }
+}
+
+#[test]
+fn the_crash_of_a_groups_server_heads_the_report_even_if_its_status_is_late() {
+    let folder = Folder::new();
+    run(&mut dumps::dumping(driven!("with_a_late_keeper::driven_request"), &folder)).failed();
+    let [(_, summary), _of_the_hook] = dumps::bundles(&folder);
+    says(&summary["name"], &["driven_request"]);
+    is_headed_by(&summary, &[&Reason::Killed(11).to_string()]);
+}
