@@ -20,12 +20,13 @@ async fn assert_ahead(peer: &Peer) {
 }
 
 #[peer_test(strict, weight = 4, timetrap = "10m")]
-async fn a_thousand_starts_under_load() -> peer::Result {
+async fn many_starts_under_load() -> peer::Result {
+    let starts: usize = std::env::var("CLOCK_STARTS").map_or(Ok(100), |starts| starts.parse())?;
     let _load = [shell("while :; do :; done").await, shell("while :; do :; done").await];
     let restarts = async |trace: &str| {
         let node = ct_peer!({ clock: true, env: [("PEER_TRACE", trace)] }).await?;
         node.clock().advance(HOUR).await?;
-        for _ in 0..250 {
+        for _ in 0..starts.div_ceil(4) {
             node.kill().await?;
             node.restart().await?;
             assert_eq!(hours_ahead(&node).await, 1);

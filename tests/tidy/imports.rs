@@ -1,6 +1,6 @@
 //! Checks the imports within each crate: layers and cycles. Cargo checks those between the crates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::modules::{Written, module_of, paths};
 use crate::source::{Violations, libraries, rust_in};
@@ -99,7 +99,7 @@ fn add_cycles(imports: &[Import], violations: &mut Violations) {
     }
     for (&(from, to), import) in &edges {
         let mut way = vec![to];
-        if find_way(&edges, &mut way, &mut Vec::new(), from) {
+        if find_way(&edges, &mut way, &mut BTreeSet::new(), from) {
             let cycle = format!("{from} -> {}", way.join(" -> "));
             violations.add(
                 &import.file,
@@ -114,14 +114,14 @@ fn add_cycles(imports: &[Import], violations: &mut Violations) {
 type Edges<'a, 'i> = BTreeMap<(&'a str, &'a str), &'i Import>;
 
 /// Extends `way` from its last module to `goal`. Returns `false` if there is no way.
-fn find_way<'a>(edges: &Edges<'a, '_>, way: &mut Vec<&'a str>, seen: &mut Vec<&'a str>, goal: &str) -> bool {
+fn find_way<'a>(edges: &Edges<'a, '_>, way: &mut Vec<&'a str>, seen: &mut BTreeSet<&'a str>, goal: &str) -> bool {
     let last = way[way.len() - 1];
     if last == goal {
         return true;
     }
-    seen.push(last);
-    for &(from, to) in edges.keys() {
-        if from == last && !seen.contains(&to) {
+    seen.insert(last);
+    for (&(_, to), _) in edges.range((last, "")..).take_while(|((from, _), _)| *from == last) {
+        if !seen.contains(to) {
             way.push(to);
             if find_way(edges, way, seen, goal) {
                 return true;

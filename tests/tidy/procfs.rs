@@ -9,7 +9,8 @@ const OWNER: &str = "crates/peer-base/src/os/procfs";
 pub(crate) fn paths_elsewhere() -> Violations {
     let (mut violations, libraries) = (Violations::default(), libraries());
     let is_checked = |path: &str| libraries.iter().any(|folder| path.starts_with(folder)) && !path.starts_with(OWNER);
-    for file in files("rs").iter().filter(|file| is_checked(&file.path) && !file.is_unit_tests()) {
+    let suspects = files("rs").into_iter().filter(|file| file.text.contains("\"/proc"));
+    for file in suspects.filter(|file| is_checked(&file.path) && !file.is_unit_tests()) {
         for line in lines_with_paths(&file.tokens()) {
             // A comparison with a path opens nothing.
             if !file.text.lines().nth(line - 1).is_some_and(|text| text.contains(".starts_with(")) {

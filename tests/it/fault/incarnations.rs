@@ -31,8 +31,8 @@ fn counts() -> (usize, usize) {
 
 #[remote]
 fn talk(bytes: usize) {
-    for _ in 0..bytes >> 6 {
-        println!("{}", "x".repeat(63));
+    for _ in 0..bytes >> 10 {
+        println!("{}", "x".repeat(1023));
     }
 }
 

@@ -25,7 +25,8 @@ const RUN_LIMIT: Duration = Duration::from_secs(60 * 60);
 const SCALED_RUN_LIMIT: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The variables that make tests longer.
-const SCALES: [&str; 10] = [
+const SCALES: [&str; 11] = [
+    "CLOCK_STARTS",
     "DISK_ROUNDS",
     "DISK_STATES",
     "HOSTS_FILES",

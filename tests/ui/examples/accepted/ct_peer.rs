@@ -10,7 +10,7 @@ async fn start(options: StartOptions) -> peer::Result {
     Ok(())
 }
 
-fn main() {
+pub fn check() {
     let _ = start;
     let _ = (ct_peer_name!(), ct_peer_name!(String::from("case")));
 }

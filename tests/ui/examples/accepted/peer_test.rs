@@ -45,5 +45,3 @@ mod own {
         assert_eq!(nodes.0, 1);
     }
 }
-
-fn main() {}

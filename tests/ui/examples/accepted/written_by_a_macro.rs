@@ -16,6 +16,6 @@ items! {
 }
 parts! { pub fn third(Option<u8>) { vec![None] } }
 
-fn main() {
+pub fn check() {
     assert_eq!((first(1), third(None).len()), (1, 1));
 }

@@ -153,5 +153,3 @@ mod written_by_a_macro {
         }
     }
 }
-
-fn main() {}

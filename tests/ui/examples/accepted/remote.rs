@@ -15,7 +15,7 @@ pub fn r#type(value: std::borrow::Cow<'static, str>) -> Result<Box<str>, String>
     Ok(value.into())
 }
 
-fn main() {
+pub fn check() {
     #[remote]
     fn inner() {}
     inner();
