@@ -3,8 +3,8 @@
 
 use peer::prelude::*;
 
-struct Cluster(Vec<Peer>);
-struct Level(u32);
+pub(crate) struct Cluster(Vec<Peer>);
+pub(crate) struct Level(u32);
 
 #[peer_group]
 mod plain {}
