@@ -77,6 +77,7 @@ pub use boot::Start;
 pub(crate) use boot::start;
 pub use call::Call;
 pub(crate) use condition::come_to_rest;
+pub(crate) use condition::is_dying;
 pub use condition::look_for_end;
 pub use describe::Snapshot;
 pub use footprint::Footprint;

@@ -67,8 +67,8 @@ use crate::os;
 use crate::os::crash_notice::CrashNotice;
 use crate::os::stack_copy::{ProcessCopy, ThreadSample};
 
-/// How long the origin may spend reading the tasks of all nodes after a test fails. This fits within the grace period
-/// that an interrupted test run gets.
+/// How long the origin may spend reading the tasks of all nodes after a test fails. The tasks in heap copies may take
+/// as long again. After an interrupt only a third of it applies, so that both fit within the grace period.
 const TASK_SCAN: Duration = Duration::from_secs(6);
 
 /// The stacks of several nodes at one moment.

@@ -114,6 +114,11 @@ pub fn look_for_end(peer: &Incarnation) -> bool {
     !matches!(record(peer, peer.process.condition(CheckDepth::Gentle)), Condition::Healthy | Condition::Unknown)
 }
 
+/// Like [`look_for_end`], but true only if the process cannot recover.
+pub(crate) fn is_dying(peer: &Incarnation) -> bool {
+    record(peer, peer.process.condition(CheckDepth::Gentle)) == Condition::Ending
+}
+
 /// Combines `of_process` with what the origin itself knows, such as whether the peer is paused. Also records when the
 /// process stopped being healthy.
 fn record(peer: &Incarnation, of_process: Condition) -> Condition {

@@ -30,7 +30,8 @@ const SETTLED_FULLY: Duration = Duration::from_secs(10);
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the
 /// failing thread, before that thread drops anything.
 pub fn settle(scope: &Scope) {
-    wait_for_ending(usable_peers(scope), SETTLED);
+    let linked = scope.and_outer().flat_map(|scope| scope.0.peers.linked());
+    wait_for_ending(linked.chain(survivors::running()), SETTLED);
     if scope.and_outer().any(|scope| !scope.incidents().printed().is_empty()) {
         peer_inspect::count_replies();
     }
@@ -49,14 +50,12 @@ pub fn read_output(scope: &Scope) {
     }
 }
 
-/// Waits until those of the `usable_peers` that have begun to exit are gone.
+/// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and of its groups,
+/// and the survivors of all scopes.
 pub fn settle_fully(scope: &Scope) {
-    wait_for_ending(usable_peers(scope), SETTLED_FULLY);
-}
-
-/// The linked peers of `scope` and of its groups, and the survivors of all scopes.
-fn usable_peers(scope: &Scope) -> impl Iterator<Item = Arc<Incarnation>> {
-    scope.and_outer().flat_map(|scope| scope.0.peers.linked()).chain(survivors::running())
+    // A group's peer that only seems to crash may live on, and would then delay each failing test by the whole limit.
+    let of_groups = scope.outer().iter().flat_map(|group| group.0.peers.linked()).filter(|peer| origin::is_dying(peer));
+    wait_for_ending(scope.0.peers.linked().into_iter().chain(of_groups).chain(survivors::running()), SETTLED_FULLY);
 }
 
 fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {

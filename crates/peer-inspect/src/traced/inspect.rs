@@ -151,7 +151,9 @@ impl Inspection {
             let before = older.read(watched.task);
             then.actors.extend(watched.since(&before));
         }
-        self.notes.extend(then.notes);
+        let new: Vec<_> =
+            then.notes.difference(&self.notes).map(|it| format!("in the copy of the heap, {it}")).collect();
+        self.notes.extend(new);
         self.earlier = Some(then.actors);
     }
 }
