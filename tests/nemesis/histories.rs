@@ -158,7 +158,7 @@ async fn a_history_with_hardly_any_success_fails() {
     is_vacuous(&history, &[]).await;
     history.client(0).invoke("x", Read).ok(Empty);
     (0..29).for_each(|_| history.client(0).invoke("x", Read).unknown("404"));
-    is_vacuous(&history, &["30", "404"]).await;
+    is_vacuous(&history, &["1 of 30", "404"]).await;
     (0..100).for_each(|value| history.client(0).invoke("x", Write(value)).ok(Done));
     is_vacuous(&history, &["30 operations of one kind"]).await;
 }

@@ -90,7 +90,10 @@ const SEED_OF_KILL_FIRST: u64 = 1;
 
 #[peer_test]
 async fn a_listed_fault_that_never_ran_is_named() {
-    passes_with("short_workload", &["the fault `pause nobody` of the nemesis never ran", "PEER_SEED=1"]);
+    passes_with(
+        "short_workload",
+        &["the fault `pause nobody` of the nemesis never ran", "PEER_SEED=1", &format!("nemesis {ANY} 1 ")],
+    );
 }
 
 /// Returns whether that succeeded.
@@ -150,7 +153,7 @@ async fn disk_faults_that_met_nothing_are_named() {
         exempt,
     ];
     passes_with("idle_disks", &idle);
-    passes_with("only_a_pid_file", &["the power losses affected no data file", &format!("nemesis{ANY}1")]);
+    passes_with("only_a_pid_file", &["the power losses affected no data file", &format!("nemesis {ANY} 1 ")]);
 }
 
 #[peer_test]

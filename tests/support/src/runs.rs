@@ -187,8 +187,8 @@ pub fn has_line(text: &str, parts: &[&str]) {
     assert!(!lines_with(text, parts).is_empty(), "no line has {parts:?} in:\n{text}");
 }
 
-/// The time after which the harness abandons the blocked thread of a test, as reports show it.
-pub const ABANDONED_AFTER: &str = "1s";
+/// How a report says that the harness has abandoned the blocked thread of a test. No field tells that.
+pub const ABANDONED_AFTER: &str = "1s and was abandoned";
 
 /// Checks that the report says where each hanging test was, and that it has abandoned a thread.
 pub fn says_where_they_were(ran: &Ran, suite: &str) {

@@ -27,13 +27,12 @@ const OF_THE_RUN: [&str; 13] = [
 ];
 
 /// The fields with the wording or the choices of a report. They keep their type. All other fields keep their value.
-const OF_THE_REPORT: [&str; 16] = [
+const OF_THE_REPORT: [&str; 15] = [
     "summary.headline",
     "summary.cause",
     "summary.comments",
     "summary.earlier.headline",
     "summary.first_cause.text",
-    "summary.first_cause.location",
     "summary.counterexample.text",
     "summary.counterexample.note",
     "summary.sources.first_line",

@@ -40,8 +40,7 @@ macro_rules! innocent {
                     for node in list(&report.summary["nodes"]) {
                         assert!(list(&node["stacks"]).any(|stack| stack["kind"] == "task"), "{node}");
                     }
-                    // A note on missing tasks names the setting that would show them.
-                    assert!(!report.notes().contains("opt-level") && !report.notes().contains("debug = true"));
+                    assert!(!report.notes().contains("tasks are missing"), "{}", report.notes());
                 }
             }
         )*}
