@@ -112,7 +112,9 @@ async fn a_missing_client_has_its_hint() -> peer::Result {
     }
     for (host, client) in [("ssh:db", "ssh"), ("docker:db", "docker"), ("srun", "srun"), ("kubectl:db.yaml", "kubectl")]
     {
-        fails(host, &[], &[&format!("install `{client}` on this machine")], |command| command.env("PATH", &folder));
+        fails(host, &[], &[FAILED, &format!("install `{client}` on this machine")], |command| {
+            command.env("PATH", &folder)
+        });
     }
     Ok(())
 }
