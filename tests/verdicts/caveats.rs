@@ -92,7 +92,7 @@ const SEED_OF_KILL_FIRST: u64 = 1;
 async fn a_listed_fault_that_never_ran_is_named() {
     passes_with(
         "short_workload",
-        &["the fault `pause nobody` of the nemesis never ran", "PEER_SEED=1", &format!("nemesis {ANY} 1 ")],
+        &["the fault `pause nobody` of the nemesis never ran", &format!("nemesis {ANY} 1 {ANY}PEER_SEED=1")],
     );
 }
 
