@@ -19,29 +19,34 @@ name = "toy"
 path = "main.rs"
 
 [dependencies]
-peer = { path = "PEER", default-features = false, features = ["node"] }
+peer-node.path = "PEER/peer-node"
+
+[profile.dev]
+incremental = false
+package."*".debug = false
 
 [workspace]
 "#;
 
 /// A store whose rows have the format of its release. With an argument, it starts only together with so many nodes.
 const SOURCE: &str = r#"
-#[peer::remote]
+#[peer_node::remote]
 fn write(file: String, row: String) {
     std::fs::write(file, format!("WRITE{row}")).unwrap();
 }
 
-#[peer::remote]
+#[peer_node::remote]
 fn read(file: String) -> String {
     let row = std::fs::read_to_string(file).unwrap();
     READ
 }
 
 fn main() {
-    let node = peer::node::enter_booting();
+    let node = peer_node::enter_booting();
     if let Some(quorum) = std::env::args().nth(1) {
-        let members = peer::priv_dir().unwrap().join("..");
-        while std::fs::read_dir(&members).unwrap().flatten().filter(|entry| entry.path().is_dir()).count() < quorum.parse().unwrap() {
+        let members = std::env::var("MEMBERS").unwrap();
+        std::fs::create_dir_all(format!("{members}/{}", std::process::id())).unwrap();
+        while std::fs::read_dir(&members).unwrap().count() < quorum.parse().unwrap() {
             std::thread::yield_now();
         }
     }
@@ -134,6 +139,7 @@ async fn two_releases_form_a_cluster() -> peer::Result {
     let run = |test: &str| {
         let mut command = Command::new(std::env::current_exe().unwrap());
         command.args(["--ignored", "--exact", &format!("releases::driven::{test}")]);
+        command.env("MEMBERS", repository.path("members"));
         run(without_harness(&mut command).env("CARGO_MANIFEST_DIR", repository.path("")))
     };
     run("reads_old_rows").passed();
