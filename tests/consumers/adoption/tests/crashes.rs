@@ -127,6 +127,10 @@ fn check(test: &str, variables: &[(&str, &str)], passes: bool, parts: &[&str]) {
             "--test",
             env!("CARGO_CRATE_NAME"),
         ]);
+        // With the arguments of `.ci/consumers`, cargo reuses the build of this test.
+        if let Ok(build) = std::env::var("CONSUMERS_BUILD") {
+            command.current_dir("..").args(build.split(' ')).args(["-E", "package(adoption)"]);
+        }
     }
     command.arg(test).env("XDG_RUNTIME_DIR", priv_dir().unwrap()).env("PEER_DUMP_DIR", "").env("RUST_BACKTRACE", "0");
     for _ in 0..variable("ROUNDS").parse().unwrap_or(1) {
