@@ -113,11 +113,12 @@ fn is_compacting() -> bool {
     IS_COMPACTING.load(Relaxed)
 }
 
+/// Reads the clock, so that a sample usually begins outside of the executable.
 #[remote]
 #[rustfmt::skip]
 fn compact() -> u64 {
     let mut rows = std::hint::black_box(1_u64);
-    while rows != 0 { rows = rows.wrapping_add(2); IS_COMPACTING.store(true, Relaxed); } // <- spinning
+    while rows != 0 { rows = rows.wrapping_add(2); IS_COMPACTING.store(true, Relaxed); _ = std::time::Instant::now(); } // <- spinning
     rows
 }
 

@@ -99,7 +99,7 @@ const WAYS: &[Way] = &[
     way("hangs::test_awaits_for_ever", Timetrap, ""),
     way("hangs::test_blocks_its_thread", Timetrap, ""),
     way("hangs::timetrap_in_call", Path(1), "write_a_snapshot"),
-    way("refused::deadlock", Stuck(1), "`Mutex::lock`"),
+    way("refused::deadlock", Stuck(1), "a deadlock"),
     way("refused::sigsegv", Error(1), "SIGSEGV"),
     way("refused::exit_3", Error(1), "the license has expired").status(3),
     way("everyday::poisoned_lock", Event(1), "there is nothing to repair"),
@@ -147,6 +147,12 @@ fn failure(summary: &Value) -> &str {
     text(&summary["cause"]).strip_prefix(text(&summary["first_cause"]["text"])).unwrap()
 }
 
+/// The first line with the indented lines below it. Later blocks are about bystanders.
+fn first_block(text: &str) -> &str {
+    let text = text.trim_start();
+    text.match_indices('\n').find(|(at, _)| !text[at + 1..].starts_with(' ')).map_or(text, |(at, _)| &text[..at])
+}
+
 /// The position of the node that `said` names first, by its name or its label.
 fn first_node(summary: &Value, said: &str) -> Option<usize> {
     let nodes = summary["nodes"].as_array().unwrap();
@@ -173,9 +179,10 @@ fn blame(summary: &Value) -> Option<Blame> {
 /// Lists what is wrong with the report of a way.
 fn judge(way: &Way, summary: &Value) -> Vec<String> {
     let (cause, blame) = (&summary["first_cause"], blame(summary));
+    let own = first_block(failure(summary));
     let (block, places) = match way.blame {
-        Test => (failure(summary), summary["location"].to_string()),
-        Error(_) | Spawn => (failure(summary), failure(summary).to_owned()),
+        Test => (own, summary["location"].to_string()),
+        Error(_) | Spawn => (own, own.to_owned()),
         Timetrap => (text(&cause["text"]), cause["summary"].to_string()),
         Event(_) | Path(_) => (text(&cause["summary"]), cause["location"].to_string()),
         Stuck(_) | Busy(_) => (text(&cause["text"]), cause["sites"].to_string()),
@@ -241,7 +248,8 @@ fn facts(way: &str) -> Vec<String> {
         "is_killed" => vec![Reason::Killed(9).to_string(), "`kill`".to_owned()],
         "is_stopped" => vec![Reason::Stopped.to_string(), node()],
         "is_signalled" => vec![Reason::Killed(15).to_string(), node()],
-        "is_restarted" | "is_paused" => vec![node()],
+        "is_restarted" => vec!["`restart`".to_owned()],
+        "is_paused" => vec!["`resume`".to_owned()],
         _ => Vec::new(),
     }
 }

@@ -11,7 +11,7 @@ use serde_json::Value;
 use support::dumps::location_in;
 use support::runs::{ABANDONED_AFTER, has_line, lines_with};
 use support::suite::executable;
-use support::{Ran, command, run, says};
+use support::{Ran, command, run, says, wording};
 
 use crate::events::{failure, list, string};
 
@@ -250,7 +250,8 @@ fn a_lost_link_fails_the_test_with_a_report() {
     // The other node went down too, but that does not fail the test.
     let nodes = [Some(Reason::Exited(4)), Some(Reason::Exited(5))];
     for (ran, summary) in reports("is_taken_down_by_a_peer", "failed", &nodes) {
-        says(&summary["cause"], &[") failed because a node went down:", &Reason::Exited(5).to_string()]);
+        has_line(string(&summary["cause"]), &["cases::is_taken_down_by_a_peer", wording::WENT_DOWN]);
+        says(&summary["cause"], &[&Reason::Exited(5).to_string()]);
         ran.says(&["peer_down: Crash", "args: [\"--crashing\"]"]);
         // The report shows each fact about a node once.
         for (said, times) in [("--peer-node=1:self --crashing", 1), ("| halting", 2), ("peer_down: ", 1)] {

@@ -25,7 +25,8 @@ fn skips_of_inits_and_ranks_fail_on_request() {
         run(&mut suite("suite_groups", &[filter, "--include-ignored"])).passed();
         run(suite("suite_groups", &[filter, "--include-ignored"]).env("PEER_FAIL_ON_SKIP", "1"))
             .failed()
-            .says(&["PEER_FAIL_ON_SKIP"]);
+            // The space rules out the assignment in the `rerun:` line.
+            .says(&["PEER_FAIL_ON_SKIP "]);
     }
 }
 

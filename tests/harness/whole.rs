@@ -42,12 +42,9 @@ fn a_failed_end_per_suite_fails_the_run() {
 
 #[test]
 fn the_limit_of_the_suite_is_for_what_has_no_other() {
-    // The runs mostly wait, so they run at the same time.
-    std::thread::scope(|scope| {
-        for what in ["test", "init_per_group", "end_per_group", "nested", "hurries", "hurries_more"] {
-            scope.spawn(move || compare(&format!("{what} hangs"), false));
-        }
-    });
+    for what in ["test", "init_per_group", "end_per_group", "nested", "hurries", "hurries_more"] {
+        compare(&format!("{what} hangs"), false);
+    }
 }
 
 #[test]

@@ -23,6 +23,7 @@ const EXAMPLES: [(&str, &[&str]); 6] = [
             "verdicts::leaks",
             "verdicts::skips_in_a_task",
             "repeat::any_ok::a",
+            "stops::skips_itself",
             "panics::panics_otherwise",
             "panics::fails_for_a_blocking_task",
         ],
@@ -36,6 +37,8 @@ const EXAMPLES: [(&str, &[&str]); 6] = [
             "dropped::that_blocks::passes_first",
             "dropped::behind_a_crash::passes",
             "crashes::unnoticed::passes",
+            "crashes::in_use::fails",
+            "dropped::of_a_test::passes_first",
         ],
     ),
     (

@@ -95,7 +95,7 @@ async fn failures_without_a_panic_are_reported() {
         ("cases::is_taken_down_by_a_peer", &[&case("fn is_taken_down_by_a_peer"), &exited]),
         ("cases::takes_too_long", &[&case("fn takes_too_long("), "3s"]),
         ("cases::takes_too_long_to_panic", &[&case("fn takes_too_long_to_panic"), "300ms"]),
-        ("cases::does_not_panic", &[&case("fn does_not_panic")]),
+        ("cases::does_not_panic", &[&case("fn does_not_panic"), "panic"]),
     ];
     let groups: Reported<'_> = &[
         ("verdicts::leaks", &["sleep 1000"]),

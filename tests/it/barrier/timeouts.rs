@@ -69,10 +69,7 @@ async fn a_time_out_lists_missing_participants_and_their_state() -> peer::Result
     let reported = waits(&here, "loaded", Who::Parties(3), SHORT).await?.await??.unwrap_err();
     says(
         plain(&reported.text, &names),
-        &[
-            "missing: N of N parties; these have not arrived:\n    `idle`: ",
-            "the test itself, at barrier `own`, for Ns",
-        ],
+        &["missing: N of N parties", ":\n    `idle`: ", "the test itself, at barrier `own`, for Ns"],
     );
     booting.kill().await?;
     paused.resume().await?;

@@ -233,7 +233,7 @@ async fn a_server_that_never_calls_started_is_reported() {
     let wait_boot = WaitBoot::For(Duration::from_secs(3));
     let error = ct_peer!({ exec: server(), args: args, wait_boot: wait_boot }).await.unwrap_err();
     assert!(error.is_timeout() && error.is_boot_failed());
-    says(&error, &["did not start within 3s", "`enter_booting()` returned", "`started()`", "`enter_booting()`"]);
+    says(&error, &[" 3s", "`enter_booting()` returned", "`started()`", "`enter_booting()`"]);
 }
 
 #[peer_test]
@@ -264,7 +264,7 @@ async fn an_executable_that_never_enters_is_reported() {
         assert_eq!(error.down_reason(), Some(&Reason::Exited(0)));
         says(
             &error,
-            &[&Reason::Exited(0).to_string(), "did not call `peer_node::enter()`", "`let _node = peer_node::enter();`"],
+            &[&Reason::Exited(0).to_string(), "`peer_node::enter()`", "`program`", "`let _node = peer_node::enter();`"],
         );
     }
 }

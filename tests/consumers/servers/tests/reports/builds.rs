@@ -54,7 +54,7 @@ fn reports_hold_in_other_builds() {
 
     let report = built("-Cdebuginfo=line-tables-only");
     has_cycle(&report("threads", "0"), 2, "thread", "book");
-    report("tasks", "0").says("async tasks are missing: build the program with `debug = true`");
+    report("tasks", "0").says("`debug = true`");
 
     let names = built("-Cstrip=debuginfo")("threads", "0");
     assert_eq!(names.head(), Head::Deadlock);

@@ -11,6 +11,14 @@ async fn hides_error(server: Server, bug: &str, operation: &str) -> peer::Result
     Ok(())
 }
 
+case!(a_deadlock_outlasts_its_client, hides_error(Server::Queue, "read_then_write", "reload"), |report: Report| {
+    report.begins_with(Head::Deadlock, "read_then_write");
+});
+
+case!(a_spin_outlasts_its_client, hides_error(Server::Shop, "busy_loop", "pages"), |report: Report| {
+    report.begins_with(Head::Spin, "busy_loop");
+});
+
 case!(an_ended_request_is_a_note, hides_error(Server::Shop, "forgotten_notify", "reserve"), |report: Report| {
     assert!(report.head() == Head::Nothing && report.comments_on("forgotten_notify"));
 });
