@@ -107,7 +107,7 @@ case!(a_receiver_that_was_moved_has_no_messages, hangs("", LINES, "index"), |rep
 
 async fn polls_beside_a_subscription() -> peer::Result {
     let _subscription = Depot::start("").await?.open(1, "watch")?;
-    Ok(eventually(Duration::from_secs(1), || async { Err::<(), _>("not yet") }).await?)
+    Ok(eventually(IMPATIENT, || async { Err::<(), _>("not yet") }).await?)
 }
 
 case!(a_subscription_is_no_path_of_eventually, polls_beside_a_subscription(), |report: Report| {

@@ -10,7 +10,7 @@ use peer_base::diag::hang::WaitKind;
 use servers::queue_client::QueueClient;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::clients::Server;
+use crate::clients::{IMPATIENT, Server};
 use crate::report::{Report, waits};
 
 /// The heap of each server in MiB, unless the variable `HEAP` is set.
@@ -19,11 +19,14 @@ const HEAP: u64 = 56;
 /// How long a test stays idle, in milliseconds. No event says that nothing is copied.
 const IDLE: u64 = 2000;
 
-/// How long a client waits for an answer. The heap must be copied in this time, also on a busy machine.
-const GIVES_UP: Duration = Duration::from_secs(6);
-
 /// A busy machine has delayed an answer for so long that a copy may be right.
 const LATE: &str = "an answer came late";
+
+/// How long a client waits for an answer. The heaps must be copied twice in this time, also on a busy machine, and
+/// those of the size [`HEAP`] take about a second of CPU time.
+fn patience() -> Duration {
+    if std::env::var_os("HEAP").is_some() { IMPATIENT } else { 5 * IMPATIENT }
+}
 
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
     let (port, heap) = (peer::free_port()?, std::env::var("HEAP").unwrap_or_else(|_| HEAP.to_string()));
@@ -48,10 +51,10 @@ impl Client {
 
     async fn to(server: Server, port: u16) -> peer::Result<Self> {
         if let Server::Shop = server {
-            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(GIVES_UP)).build();
+            let config = ureq::Agent::config_builder().proxy(None).timeout_global(Some(patience())).build();
             return Ok(Self::Http1(config.new_agent(), port));
         }
-        let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(GIVES_UP);
+        let endpoint = Endpoint::new(format!("http://127.0.0.1:{port}"))?.timeout(patience());
         Ok(Self::Http2(QueueClient::new(
             endpoint.http2_keep_alive_interval(Duration::from_millis(500)).connect().await?,
         )))
