@@ -105,18 +105,3 @@ mod by_a_path {
         Ok(())
     }
 }
-
-/// Mistakes that `tests/ui.rs` compiles.
-#[cfg(doubled)]
-mod doubled {
-    use super::*;
-
-    #[test]
-    #[peer_test]
-    fn below_test() {}
-
-    #[rstest]
-    #[case(1)]
-    #[peer_test]
-    fn below_rstest(#[case] _number: u8) {}
-}
