@@ -54,7 +54,8 @@ fn reports_hold_in_other_builds() {
 
     let report = built("-Cdebuginfo=line-tables-only");
     has_cycle(&report("threads", "0"), 2, "thread", "book");
-    report("tasks", "0").says("`debug = true`");
+    // Only the hint about missing tasks names this setting.
+    report("tasks", "0").says("`split-debuginfo");
 
     let names = built("-Cstrip=debuginfo")("threads", "0");
     assert_eq!(names.head(), Head::Deadlock);

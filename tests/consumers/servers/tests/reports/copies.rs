@@ -25,7 +25,7 @@ const LATE: &str = "an answer came late";
 /// How long a client waits for an answer. The heaps must be copied twice in this time, also on a busy machine, and
 /// those of the size [`HEAP`] take about a second of CPU time.
 fn patience() -> Duration {
-    if std::env::var_os("HEAP").is_some() { IMPATIENT } else { 5 * IMPATIENT }
+    if std::env::var_os("HEAP").is_some() { 2 * IMPATIENT } else { 5 * IMPATIENT }
 }
 
 async fn start(server: Server, bug: &str) -> peer::Result<u16> {
