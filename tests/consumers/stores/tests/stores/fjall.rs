@@ -32,7 +32,7 @@ fn verify(keys: Vec<u32>) -> peer::Result {
     Ok(())
 }
 
-#[peer_test(nodes = 1, disks)]
+#[peer_test(nodes = 1, disks, timetrap = "10m")]
 async fn a_torn_last_batch_keeps_the_database_from_opening(nodes: Nodes) -> peer::Result {
     nodes[0].call(verify, (Vec::new(),)).await?;
     let workload = async |acks| Ok(nodes[0].call(commit_rows, (acks,)).await?);

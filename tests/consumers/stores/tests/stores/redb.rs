@@ -55,7 +55,7 @@ macro_rules! adapter {
 adapter!(old, redb4);
 adapter!(new, redb5);
 
-#[peer_test(nodes = 1, disks)]
+#[peer_test(nodes = 1, disks, timetrap = "10m")]
 async fn redb_4_1_0_does_not_survive_a_lost_growth(nodes: Nodes) {
     assert_reports(old::explore(&nodes[0], 100).await.unwrap_err(), &["at redb-4.1.0/src/", "lost its growth"]);
 }
