@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
+use std::sync::{Condvar, Mutex};
 
 use peer_base::diag::hang::{Activity, WaitKind};
 use peer_base::diag::libraries::{Loss, Unrecognised};
@@ -66,7 +67,7 @@ impl Report {
             .env("XDG_RUNTIME_DIR", &folder)
             .env("PEER_DUMP_DIR", &folder)
             .envs(variables.iter().copied());
-        let output = command.args(["--ignored", "--exact", &name]).output().unwrap();
+        let output = run_in_turn(command.args(["--ignored", "--exact", &name]));
         let text = String::from_utf8_lossy(&output.stdout);
         println!("{text}{}", String::from_utf8_lossy(&output.stderr));
         let text = text.split_once(" stdout ----\n").expect("the test fails").1;
@@ -215,6 +216,17 @@ pub fn waits(kind: WaitKind) -> &'static str {
 
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
+}
+
+/// Runs at most four commands at a time. Some servers spin, and `peer` limits the time for collecting evidence.
+fn run_in_turn(command: &mut Command) -> Output {
+    static FREE: Mutex<usize> = Mutex::new(4);
+    static FREED: Condvar = Condvar::new();
+    *FREED.wait_while(FREE.lock().unwrap(), |free| *free == 0).unwrap() -= 1;
+    let output = command.output();
+    *FREE.lock().unwrap() += 1;
+    FREED.notify_one();
+    output.unwrap()
 }
 
 fn bundle_in(folder: &Path) -> Option<PathBuf> {
