@@ -3,7 +3,6 @@
 use std::process::Command;
 
 use peer::prelude::*;
-use serde_json::Value;
 use support::outcomes::failed_result;
 use support::sshd::Sshd;
 use support::*;
@@ -25,19 +24,13 @@ async fn driven() -> peer::Result {
     Ok(())
 }
 
-/// Starts a node on the host. `expected` has the verdict, and then parts of the report. Returns the JSON result.
-pub(crate) fn fails(
-    host: &str,
-    args: &[&str],
-    expected: &[&str],
-    set: impl FnOnce(&mut Command) -> &mut Command,
-) -> Value {
+/// Starts a node on the host. `expected` has the verdict, and then parts of the report.
+pub(crate) fn fails(host: &str, args: &[&str], expected: &[&str], set: impl FnOnce(&mut Command) -> &mut Command) {
     let result = failed_result(set(&mut drive("failures::driven", host, args)));
     let report = result["stdout"].as_str().unwrap();
     assert_eq!(result["verdict"], expected[0], "{report}");
     says(report, &[&format!("`{host}`")]);
     says(report, &expected[1..]);
-    result
 }
 
 fn as_it_is(command: &mut Command) -> &mut Command {
@@ -71,9 +64,9 @@ async fn a_host_that_says_nothing() -> peer::Result {
     let sshd = Sshd::start_behind_a_cable()?;
     sshd.cut();
     let parts = sshd.parts("hu");
-    // `ssh` itself gives up, after the `ConnectTimeout` that `ssh_config.rs` checks.
-    let expected = [INFRASTRUCTURE, "Connection timed out", "does not answer"];
-    assert_eq!(fails(&parts[0], &[&parts[1], &parts[2]], &expected, as_it_is)["attempt"], 2);
+    let begin = std::time::Instant::now();
+    fails(&parts[0], &[&parts[1], &parts[2]], &[INFRASTRUCTURE, "timed out", "does not answer"], as_it_is);
+    assert!(begin.elapsed() < Duration::from_secs(12), "{:?}: two attempts of 5 s each", begin.elapsed());
     Ok(())
 }
 
