@@ -73,19 +73,16 @@ fn an_untraced_node_in_its_own_handler_has_crashed() {
     ran.failed().says(&[&format!("{SEGV} at tests/differential/verdicts.rs")]);
 }
 
-/// Runs cases side by side, since a handler that does not end is given five seconds. But they then all read debug
-/// information at the same moment, which has a time limit, so only four run at once.
+/// Runs the cases side by side, since a handler that does not end is given five seconds.
 fn check(cases: &[(&str, Watch)], verify: impl Fn(&str, Ran) + Sync) {
-    for batch in cases.chunks(4) {
-        std::thread::scope(|scope| {
-            for (steps, watch) in batch {
-                let mut command = driven!("unnoticed");
-                command.env("STEPS", steps).env("WATCH", format!("{watch:?}")).env("PEER_DUMP_DIR", "");
-                let (verify, name) = (&verify, std::thread::Builder::new().name(format!("{steps} ({watch:?})")));
-                name.spawn_scoped(scope, move || verify(steps, run(&mut command))).unwrap();
-            }
-        });
-    }
+    std::thread::scope(|scope| {
+        for (steps, watch) in cases {
+            let mut command = driven!("unnoticed");
+            command.env("STEPS", steps).env("WATCH", format!("{watch:?}")).env("PEER_DUMP_DIR", "");
+            let (verify, name) = (&verify, std::thread::Builder::new().name(format!("{steps} ({watch:?})")));
+            name.spawn_scoped(scope, move || verify(steps, run(&mut command))).unwrap();
+        }
+    });
 }
 
 fn is_healthy(_: &str, ran: Ran) {
@@ -141,9 +138,10 @@ fn a_handler_that_does_not_end_is_a_crash() {
         "handle hang masked, abort",
         "handle return, fault 5000, handle hang, fault 1",
         "handle spin nodefer resethand siginfo, fault 1",
-        "handle spin, fault 1",
     ];
-    check(&[Watch::Traced, Watch::Foreign].map(|watch| cases.map(|steps| (steps, watch))).concat(), is_stuck);
+    for watch in [Watch::Traced, Watch::Foreign] {
+        check(&[&cases.map(|steps| (steps, watch))[..], &[("handle spin, fault 1", watch)]].concat(), is_stuck);
+    }
 }
 
 #[test]

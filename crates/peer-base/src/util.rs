@@ -1,6 +1,7 @@
 //! Small tools that know nothing of peers: locks, threads, deadlines, text and settings.
 
 pub mod buffers;
+pub mod interrupt;
 pub mod io_thread;
 pub mod mutex;
 pub mod name;

@@ -44,7 +44,7 @@ const STALLED: &str = "a fault of the node's disk is holding or delaying a sync;
 /// keeps running in the node, and reports show the call until the function finishes.
 ///
 /// A call does not time out if its node has exited before the limit. It fails with the reason of that exit. After a
-/// crash, this can take up to 18 s longer than the limit, because the origin first waits for the node's descendants and
+/// crash, this can take up to 40 s longer than the limit, because the origin first waits for the node's descendants and
 /// finds the source line.
 ///
 /// ```

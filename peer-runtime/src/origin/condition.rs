@@ -115,7 +115,7 @@ pub fn look_for_end(peer: &Incarnation) -> bool {
 }
 
 /// Like [`look_for_end`], but true only if the process cannot recover.
-pub(crate) fn is_dying(peer: &Incarnation) -> bool {
+pub fn is_dying(peer: &Incarnation) -> bool {
     record(peer, peer.process.condition(CheckDepth::Gentle)) == Condition::Ending
 }
 

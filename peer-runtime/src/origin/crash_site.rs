@@ -8,8 +8,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::place;
 use peer_base::diag::stacks::NodeStacks;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::threads;
-use peer_base::util::timeouts::Deadline;
+use peer_base::util::{interrupt, threads};
 use peer_inspect as stacks;
 use tokio::sync::oneshot;
 
@@ -69,17 +68,14 @@ impl CrashSite {
         matches!(*self.site.lock(), Site::Looking(_))
     }
 
-    /// Waits until the lookup of the crash location has finished, or until `deadline`.
-    pub(super) async fn wait(&self, deadline: Deadline) {
+    /// Waits until the lookup of the crash location has finished, for at most `limit`.
+    pub(super) async fn wait(&self, limit: Duration) {
         if !self.is_looking() {
             return;
         }
         let site = std::mem::take(&mut *self.site.lock());
         if let Site::Looking(looking) = site {
-            let found = tokio::select! {
-                found = looking => found.ok(),
-                () = deadline.passed() => Some(CrashReport::overdue()),
-            };
+            let found = interrupt::within(limit, looking).await.map_or(Some(CrashReport::overdue()), Result::ok);
             *self.site.lock() = found.map_or(Site::Unknown, Site::Known);
         }
     }
@@ -174,10 +170,10 @@ mod tests {
     fn a_lookup_that_runs_out_of_time_is_named() {
         let (site, (_found, looking)) = (CrashSite::default(), oneshot::channel());
         *site.site.lock() = Site::Looking(looking);
-        peer_base::util::io_thread::handle().block_on(site.wait(Deadline::after(Duration::ZERO)));
+        peer_base::util::io_thread::handle().block_on(site.wait(Duration::ZERO));
         assert_eq!(
             explanation::explained(&Reason::Exited(1), site.explain(None).as_ref()),
-            format!("{} at an unknown line (reading the debug information took more than 8 s)", Reason::Exited(1))
+            format!("{} at an unknown line (reading the debug information took too long)", Reason::Exited(1))
         );
     }
 

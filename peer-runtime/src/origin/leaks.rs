@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use peer_base::util::sanitize;
-use peer_base::util::timeouts::{Deadline, GONE};
+use peer_base::util::timeouts::{Deadline, EXIT_REPORT, GONE};
+use peer_base::util::{interrupt, io_thread, sanitize};
 use peer_keeper::wire::LeakedProcess;
 use peer_report::facts::leak::Leak;
 
@@ -25,10 +25,18 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     if !peer.process.has_ended() {
         return;
     }
-    let leaked = tokio::select! {
-        leaked = peer.process.gone() => leaked,
-        () = Deadline::after(GONE).passed() => return report(peer, "processes that this peer started are still \
-            running; check whether peer's supervisor process (the keeper) is stopped".to_owned()),
+    let leaked = match peer.process.is_here() {
+        true => io_thread::within(Deadline::after(GONE), peer.process.gone()).await,
+        false => interrupt::within(EXIT_REPORT, peer.process.gone()).await,
+    };
+    let Some(leaked) = leaked else {
+        // The relay does not know of the interrupt, and may only be symbolizing a crash.
+        if !peer.process.is_here() && interrupt::has_happened() {
+            return;
+        }
+        let text = "processes that this peer started are still running; check whether peer's supervisor process (the \
+            keeper) is stopped";
+        return report(peer, text.to_owned());
     };
     for LeakedProcess { pid, command, ancestors, alive, in_group, .. } in leaked {
         if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
-use peer_base::util::timeouts::{self, Deadline, GONE, NAMES};
+use peer_base::util::timeouts::{self, Deadline, EXIT_REPORT};
 use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
@@ -19,10 +19,6 @@ use super::call_name::CallName;
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
 /// after the previous recorded call.
 const BETWEEN_CALLS: Duration = Duration::from_micros(20);
-
-/// How long the origin may take to report an exit. It first waits for the descendants of the process, and symbolizes
-/// the stack of a crash.
-const EXIT_REPORT: Duration = GONE.saturating_add(NAMES);
 
 /// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
 pub(super) const QUESTION: &str = "";

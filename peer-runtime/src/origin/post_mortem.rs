@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
-use peer_base::util::timeouts::{Deadline, NAMES};
+use peer_base::util::interrupt;
+use peer_base::util::timeouts::BACKTRACE;
 use peer_inspect as stacks;
 
 use super::address;
@@ -24,7 +24,7 @@ const UNHANDLED: &str = "no crash handler ran, which can happen after a stack ov
 /// `is_watched` is true if the peer has a crash handler that reports crashes to the origin.
 pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
-    site.wait(Deadline::after(NAMES)).await;
+    site.wait(BACKTRACE).await;
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
     let is_result = kind == PeerKind::Tool && exit.is_own_status();
     let is_overdue = ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some());
@@ -51,7 +51,7 @@ pub(super) async fn find_hang(peer: &Incarnation) {
     }
     let pid = peer.process.pid;
     let place = tokio::task::spawn_blocking(move || stacks::place_of_main(pid));
-    if let Some(Ok(Some(place))) = io_thread::within(Deadline::after(NAMES), place).await {
+    if let Some(Ok(Some(place))) = interrupt::within(BACKTRACE, place).await {
         peer.crash_site.set_explanation(&format!("its main thread was {place}"));
     }
 }
@@ -72,7 +72,7 @@ pub(super) async fn find_hung_stop(peer: &Incarnation) {
         };
         tokio::task::spawn_blocking(sampled).await.ok()?
     };
-    if let Some(Some(node)) = io_thread::within(Deadline::after(NAMES), look).await {
+    if let Some(Some(node)) = interrupt::within(BACKTRACE, look).await {
         peer.crash_site.hung.get_or_init(|| node);
     }
 }

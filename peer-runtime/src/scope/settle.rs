@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::READ;
+use peer_base::util::timeouts::{EXIT_REPORT, READ};
 use peer_node::diag::panic::Record;
 
 use super::handle::Scope;
@@ -23,8 +23,8 @@ const SETTLED: Duration = Duration::from_millis(50);
 /// How long to wait for exiting peers when a test panics. Their crash is then mentioned in a line before the panic
 /// message. This wait counts against the test's time limit.
 const SETTLED_FOR_PANIC: Duration = Duration::from_millis(500);
-/// How long [`settle_fully`] waits for exiting peers. The limit is long because this is the last chance to record in
-/// the report how they exited.
+/// How long [`settle_fully`] waits for processes to exit. The limit is long because this is the last chance to record
+/// in the report how they exited.
 const SETTLED_FULLY: Duration = Duration::from_secs(10);
 
 /// Reads the output that the peers have printed so far, and waits briefly for peers that are exiting. Call this on the
@@ -55,7 +55,10 @@ pub fn read_output(scope: &Scope) {
 pub fn settle_fully(scope: &Scope) {
     // A group's peer that only seems to crash may live on, and would then delay each failing test by the whole limit.
     let of_groups = scope.outer().iter().flat_map(|group| group.0.peers.linked()).filter(|peer| origin::is_dying(peer));
-    wait_for_ending(scope.0.peers.linked().into_iter().chain(of_groups).chain(survivors::running()), SETTLED_FULLY);
+    let peers: Vec<_> = scope.0.peers.linked().into_iter().chain(of_groups).chain(survivors::running()).collect();
+    wait_for_ending(peers.iter().cloned(), SETTLED_FULLY);
+    // The exit of a crashed process is reported only after its stack has been symbolized.
+    wait_for_ending(peers.into_iter().filter(|peer| peer.process.has_ended()), EXIT_REPORT);
 }
 
 fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {

@@ -3,7 +3,6 @@
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::diag::location::Location;
-use crate::util::timeouts::NAMES;
 
 /// Describes the source location at which a process crashed. For a peer on another host, the relay sends this report as
 /// the last field of a message. In that position, a report without its last fields can still be decoded.
@@ -25,7 +24,7 @@ pub struct CrashReport {
 impl CrashReport {
     /// The report for a crash whose stack was copied, but not symbolized in time.
     pub fn overdue() -> Self {
-        let place = format!("at an unknown line (reading the debug information took more than {} s)", NAMES.as_secs());
+        let place = "at an unknown line (reading the debug information took too long)".to_owned();
         Self { place: Some(place), ..Self::default() }
     }
 }

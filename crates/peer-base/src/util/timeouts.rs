@@ -31,8 +31,8 @@ pub const CALL: Duration = Duration::from_secs(5);
 /// How long a participant waits at a barrier for all others to arrive. This is shorter than the time limit of a whole
 /// test (`TIMETRAP`), since the barrier's error is more informative.
 pub const BARRIER: Duration = Duration::from_secs(30);
-/// How long resolving the symbols of a backtrace may take. The first backtrace of a process needs up to a second, and
-/// far longer on a busy machine.
+/// How long resolving the symbols of a backtrace may take, for a panic, a crash or a hang. The first backtrace of a
+/// process needs up to a second, and far longer on a busy machine.
 pub const BACKTRACE: Duration = Duration::from_secs(30);
 /// How long `Shutdown::Halt` waits for the process to exit before killing it.
 pub const HALT: Duration = Duration::from_secs(5);
@@ -75,9 +75,6 @@ pub const QUESTIONS: Duration = Duration::from_secs(5);
 pub const PLACE: Duration = Duration::from_secs(2);
 /// How long a crashing node waits for its origin to inspect it.
 pub const LOOK_AT_CRASH: Duration = Duration::from_secs(5);
-/// How long it may take to symbolize the stack frames of a crashed node, counted from the node's exit. This is shorter
-/// than [`GONE`], because for a node on another host the symbolizing must finish within that limit.
-pub const NAMES: Duration = Duration::from_secs(8);
 /// How long a suspect thread or task is watched for progress.
 pub const PROGRESS: Duration = Duration::from_millis(200);
 /// How long the threads of a node may take to stop so that their stacks can be captured.
@@ -90,6 +87,9 @@ pub const PAUSED: Duration = Duration::from_secs(5);
 /// How long the descendants of a process may take to exit after the process itself has exited. The keeper itself stops
 /// waiting for them earlier, after [`KILLED`].
 pub const GONE: Duration = Duration::from_secs(10);
+/// How long an origin or a relay may take to report that an exited process is gone. Both wait for the descendants of
+/// the process, and symbolize the stack of a crash.
+pub const EXIT_REPORT: Duration = GONE.saturating_add(BACKTRACE);
 /// The time-out for one attempt to connect to a peer's TCP port.
 pub const ANSWER: Duration = Duration::from_secs(1);
 /// The delay before `accept` is retried after it has failed on a TCP listener.

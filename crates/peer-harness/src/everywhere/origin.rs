@@ -5,7 +5,7 @@ use std::time::Duration;
 use peer_base::diag::location::Location;
 use peer_base::util::io_thread::{self, Pending};
 use peer_base::util::sort;
-use peer_base::util::timeouts::{Deadline, NAMES, UNLIMITED};
+use peer_base::util::timeouts::{Deadline, EXIT_REPORT, UNLIMITED};
 use peer_node::api::codec;
 use peer_node::api::mailbox::Mailbox;
 use peer_node::diag::error::Error;
@@ -13,7 +13,7 @@ use peer_node::diag::panic::RemotePanic;
 use peer_report::problem::Problem;
 use peer_report::rank_failure::{RankCause, RankFailure};
 use peer_runtime::origin::call_name::CallName;
-use peer_runtime::origin::{Peer, attach, look_for_end};
+use peer_runtime::origin::{Incarnation, Peer, attach, is_dying, look_for_end};
 use peer_runtime::scope::{self, Scope};
 
 use super::node::{self, Comment, Job, RankError};
@@ -22,6 +22,9 @@ use crate::declare::Test;
 /// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may
 /// have caused the first reported failure.
 const FIRST_CAUSE: Duration = Duration::from_secs(1);
+
+/// How much longer the test then waits for a node that seems to crash, but may live on.
+const SUSPECTED_CRASH: Duration = Duration::from_secs(8);
 
 /// The name of the mailbox for the ranks' comments, chosen so that no test uses it by accident.
 const COMMENTS: &str = "peer: comments of ranks";
@@ -149,11 +152,16 @@ impl Ranks {
             }
         }
         while suspects.iter().any(|rank| self.running.contains(rank)) && self.next(deadline).await {}
-        // Wait longer for nodes that have crashed: their exit is reported only after their stack frames have been
-        // symbolized.
-        let named = Deadline::after(NAMES);
-        while self.running.iter().any(|rank| look_for_end(&self.nodes[*rank].handle.current()))
-            && self.next(named).await
+        self.wait_for_nodes(look_for_end, SUSPECTED_CRASH).await;
+        // The exit of a crashed node is reported only after its stack has been symbolized.
+        self.wait_for_nodes(is_dying, EXIT_REPORT).await;
+    }
+
+    /// Waits for the running ranks whose nodes are selected.
+    async fn wait_for_nodes(&mut self, is_selected: fn(&Incarnation) -> bool, limit: Duration) {
+        let deadline = Deadline::after(limit);
+        while self.running.iter().any(|rank| is_selected(&self.nodes[*rank].handle.current()))
+            && self.next(deadline).await
         {}
     }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
+use peer_base::util::interrupt;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH, NAMES};
+use peer_base::util::timeouts::{BACKTRACE, LOOK_AT_CRASH};
 use rustix::process::Signal;
 use tokio::sync::oneshot;
 
@@ -146,7 +146,7 @@ impl CrashWatch {
         let ((found, report), is_overflow) = (oneshot::channel(), site.is_overflow);
         threads::spawn("peer-names", move || drop(found.send(site.report()))).ok()?; // The caller may have timed out.
         let overdue = CrashReport { is_overflow, ..CrashReport::overdue() };
-        io_thread::within(Deadline::after(NAMES), report).await.map_or(Some(overdue), Result::ok)
+        interrupt::within(BACKTRACE, report).await.map_or(Some(overdue), Result::ok)
     }
 }
 

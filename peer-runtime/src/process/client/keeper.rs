@@ -7,10 +7,10 @@ use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use peer_base::diag::reason::Reason;
+use peer_base::util::interrupt;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
@@ -56,13 +56,10 @@ pub fn end_with_runner() -> io::Result<()> {
     runner().and_then(start).unwrap_or(Ok(()))
 }
 
-/// Set when this process is shutting down cleanly after an interrupt.
-static INTERRUPTED: AtomicBool = AtomicBool::new(false);
-
 /// Tells the keeper that this process is shutting down cleanly after an interrupt. The same interrupt may already have
 /// ended the parent test runner.
 pub fn interrupted() {
-    INTERRUPTED.store(true, Ordering::SeqCst);
+    interrupt::record();
     let current = CURRENT.lock().clone();
     if let Some(keeper) = current {
         keeper.socket.request(&ToKeeper::Interrupted);
@@ -126,7 +123,7 @@ impl Keeper {
             unable: OnceLock::new(),
         });
         keeper.socket.request(&ToKeeper::Keep { origin: std::process::id(), runner: RUNNER.get().copied() });
-        if INTERRUPTED.load(Ordering::SeqCst) {
+        if interrupt::has_happened() {
             keeper.socket.request(&ToKeeper::Interrupted);
         }
         io_thread::spawn({

@@ -1,0 +1,76 @@
+//! Whether this process is shutting down cleanly after an interrupt, and waits that are shorter in that case.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::LazyLock;
+use std::task::Poll;
+use std::time::Duration;
+
+use tokio::sync::watch;
+
+use crate::util::io_thread;
+use crate::util::timeouts::Deadline;
+
+/// The limit of [`within`] after an interrupt. It is half of the grace period, and counts from the start of the wait.
+const HURRIED: Duration = Duration::from_secs(5);
+
+static INTERRUPTED: LazyLock<watch::Sender<bool>> = LazyLock::new(|| watch::channel(false).0);
+
+pub fn record() {
+    INTERRUPTED.send_replace(true);
+}
+
+pub fn has_happened() -> bool {
+    *INTERRUPTED.borrow()
+}
+
+/// Waits for `future`, with a `limit` that would not fit into the grace period of an interrupt. An interrupt before or
+/// during the wait lowers the limit to `HURRIED`.
+pub async fn within<F: Future>(limit: Duration, future: F) -> Option<F::Output> {
+    io_thread::within(Deadline::after(limit), hurried(INTERRUPTED.subscribe(), Deadline::after(HURRIED), future))
+        .await?
+}
+
+/// Waits for `future`, with a `deadline` that applies only once `interrupted` is set.
+async fn hurried<F: Future>(
+    mut interrupted: watch::Receiver<bool>,
+    deadline: Deadline,
+    future: F,
+) -> Option<F::Output> {
+    let (mut future, mut interrupt) = (pin!(future), pin!(io_thread::is_set(&mut interrupted)));
+    let before_interrupt = poll_fn(|cx| match future.as_mut().poll(cx) {
+        Poll::Ready(value) => Poll::Ready(Some(value)),
+        Poll::Pending => interrupt.as_mut().poll(cx).map(|()| None),
+    });
+    if let Some(value) = before_interrupt.await {
+        return Some(value);
+    }
+    io_thread::within(deadline, future).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::util::timeouts::UNLIMITED;
+
+    #[test]
+    fn a_wait_is_given_up_only_after_both_the_interrupt_and_the_deadline() {
+        let is_given_up = |is_interrupted, limit| {
+            let (interrupt, interrupted) = watch::channel(false);
+            let work = async move {
+                interrupt.send_replace(is_interrupted);
+                // A wait whose deadline has passed ends after a few rounds of the I/O thread.
+                for _ in 0..100 {
+                    io_thread::arrived().await;
+                }
+            };
+            io_thread::handle()
+                .block_on(io_thread::run(hurried(interrupted, Deadline::after(limit), work)))
+                .unwrap()
+                .is_none()
+        };
+        assert!(is_given_up(true, Duration::ZERO));
+        assert!(!is_given_up(false, Duration::ZERO));
+        assert!(!is_given_up(true, UNLIMITED));
+    }
+}
