@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::fd::AsRawFd;
 use std::os::unix::net::UnixStream;
 use std::ptr::null_mut;
-use std::thread::sleep;
+use std::thread::{Scope, sleep};
 use std::time::{Duration, Instant};
 
 use libc::c_int;
@@ -41,13 +41,13 @@ pub(crate) fn transfer(call: &str) {
     let (mut received, senders) = (vec![0; data.len()], make_noise("winch"));
     let count = std::thread::scope(|scope| {
         if call == "recv" {
-            scope.spawn(|| data.chunks(1 << 17).try_for_each(|part| (sleep(GAP), far.write_all(part)).1));
+            spawn_masked(scope, || data.chunks(1 << 17).try_for_each(|part| (sleep(GAP), far.write_all(part)).1));
             let count =
                 unsafe { libc::recv(near.as_raw_fd(), received.as_mut_ptr().cast(), data.len(), libc::MSG_WAITALL) };
             drop(near);
             return count;
         }
-        scope.spawn(|| received.chunks_mut(1 << 17).try_for_each(|part| (sleep(GAP), far.read_exact(part)).1));
+        spawn_masked(scope, || received.chunks_mut(1 << 17).try_for_each(|part| (sleep(GAP), far.read_exact(part)).1));
         let (fd, bytes) = (near.as_raw_fd(), data.as_ptr().cast());
         let count = unsafe {
             if call == "send" { libc::send(fd, bytes, data.len(), 0) } else { libc::write(fd, bytes, data.len()) }
@@ -57,6 +57,18 @@ pub(crate) fn transfer(call: &str) {
     });
     senders.into_iter().for_each(|sender| _ = stop(sender));
     println!("{call}: {count} bytes, intact: {}", received == data);
+}
+
+/// Starts a thread that blocks all signals. Otherwise it could, as it starts, take a signal that has already woken the
+/// main thread. The main thread would then return early without a stop, which the tracer cannot see.
+fn spawn_masked<'a>(scope: &'a Scope<'a, '_>, run: impl FnOnce() -> io::Result<()> + Send + 'a) {
+    unsafe {
+        let (mut all, mut before) = (zeroed(), zeroed());
+        libc::sigfillset(&raw mut all);
+        libc::pthread_sigmask(libc::SIG_BLOCK, &raw const all, &raw mut before);
+        scope.spawn(run);
+        libc::pthread_sigmask(libc::SIG_SETMASK, &raw const before, null_mut());
+    }
 }
 
 fn prepare(call: &str, timeout: Duration) -> Box<dyn FnMut() -> isize> {
