@@ -8,15 +8,12 @@ mod argument_values;
 mod arguments;
 mod attributes;
 mod ct_peer;
-mod doubled;
 mod errors;
 mod function;
 mod hook;
-mod own_prints;
 mod path;
 mod peer_group;
 mod peer_test;
-mod prints;
 mod remote;
 mod start_option;
 

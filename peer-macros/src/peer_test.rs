@@ -13,7 +13,7 @@ use crate::arguments::{Argument, Arguments};
 use crate::attributes::Attributes;
 use crate::errors::Errors;
 use crate::function::{Function, Registered, ends};
-use crate::{argument_values, doubled, path, prints};
+use crate::{argument_values, path};
 
 const KNOWN: [&str; 23] = [
     "nodes = 4",
@@ -58,8 +58,7 @@ pub(crate) fn expand(written: TokenStream, item: TokenStream) -> TokenStream {
     let sorted = Attributes::sort(&function.attributes, &mut errors);
     check(&function, &sorted, &arguments, &mut errors);
     if errors.is_empty() {
-        let (test, warning) = (test(&function, &sorted, &arguments, &fields, &face), doubled::warning());
-        return quote!(#test #warning);
+        return test(&function, &sorted, &arguments, &fields, &face);
     }
     // Remove the test-only attributes, which would cause further compile errors on a plain function.
     function.attributes.retain(|attribute| !needs_a_test(attribute));
@@ -207,7 +206,6 @@ fn test(
     let Function { visibility, signature, body: block, .. } = function;
     let (ident, name, place) = (&signature.ident, function.name(), path::place_of(signature.ident.span()));
     let is_synchronous = signature.asyncness.is_none();
-    let block = prints::recorded(block);
     let parameters = function.parameter_names();
     let entry = path::entry(
         "TESTS",

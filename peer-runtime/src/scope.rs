@@ -53,4 +53,4 @@ pub use settle::{read_output, settle, settle_fully, settle_test, take_panic, unk
 pub use stale::stale_handles;
 pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use teardown::{Dropping, View, look_before_drops};
-pub use test_output::{Printed, TestWriter, test_writer};
+pub use test_output::{TestWriter, test_writer};

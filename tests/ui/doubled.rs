@@ -1,11 +1,7 @@
-//! Mistakes that the compiler reports only in a test target. `tests/ui.rs` compiles this file.
+//! A mistake that the compiler reports only in a test target. `tests/ui.rs` compiles this file.
 
 use peer::prelude::*;
 use rstest::rstest;
-
-#[test]
-#[peer_test]
-fn below_test() {}
 
 #[rstest]
 #[case(1)]

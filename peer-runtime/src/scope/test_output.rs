@@ -10,8 +10,8 @@ use super::current;
 ///
 /// Needs the feature `test`.
 ///
-/// Give the writer to a logger, or use it in a helper function. In the body of a `#[peer_test]`, `println!` and
-/// `eprintln!` reach the timeline without it. With `tracing`, write
+/// Give the writer to a logger, or use it with `writeln!`; the text of `println!` does not reach the timeline.
+/// With `tracing`, write
 /// `tracing_subscriber::fmt().with_writer(peer::test_writer)`. With `env_logger`, write
 /// `.target(Target::Pipe(Box::new(peer::test_writer())))`.
 ///
@@ -42,7 +42,7 @@ pub struct TestWriter(());
 impl io::Write for TestWriter {
     #[expect(clippy::print_stdout, reason = "libtest captures this macro, but not direct writes to standard output")]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        record(bytes);
+        current::test().inspect(|test| test.lane().printed(bytes));
         print!("{}", String::from_utf8_lossy(bytes));
         Ok(bytes.len())
     }
@@ -54,27 +54,5 @@ impl io::Write for TestWriter {
 
     fn flush(&mut self) -> io::Result<()> {
         io::stdout().flush()
-    }
-}
-
-/// The arguments of a `println!` or a similar macro in a test body, and the line ending that the macro appends.
-/// Formatting this value also records the text. Only generated code creates it.
-#[derive(Debug)]
-pub struct Printed<'a>(pub fmt::Arguments<'a>, pub &'static str);
-
-impl fmt::Display for Printed<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = String::new();
-        // Format the arguments only once, because formatting runs user code.
-        let formatted = fmt::write(&mut text, self.0);
-        f.write_str(&text)?;
-        record((text + self.1).as_bytes());
-        formatted
-    }
-}
-
-fn record(bytes: &[u8]) {
-    if let Some(test) = current::test() {
-        test.lane().printed(bytes);
     }
 }

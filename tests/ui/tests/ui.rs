@@ -9,12 +9,12 @@ fn ui() {
     trybuild::TestCases::new().compile_fail("tests/ui/*.rs");
 }
 
-/// Trybuild does not compile its inputs as tests, so the compiler would leave these functions out.
+/// Trybuild does not compile its inputs as tests, so the compiler would leave this function out.
 #[test]
 fn a_second_test_attribute_is_named() {
     // With `--workspace`, cargo reuses the dependencies of this test.
     let arguments = ["test", "--workspace", "--locked", "--no-run", "--test", "doubled"];
     let output = std::process::Command::new(env!("CARGO")).args(arguments).output().unwrap();
     let text = String::from_utf8(output.stderr).unwrap();
-    assert!(text.contains("remove the `#[test]` above") && text.contains("write `#[peer::test]` below it"), "{text}");
+    assert!(text.contains("write `#[peer::test]` below it"), "{text}");
 }
