@@ -261,7 +261,7 @@ fn the_types_of_this_module_survive_every_encoding() {
         All { atom: Atom::new("é"), text, pid: pid(), reference: reference(), terms: all_terms() }
     };
     assert_eq!(term(&all()).get(), Ok(all()));
-    assert_eq!(postcard::from_bytes(&postcard::to_stdvec(&all()).unwrap()), Ok(all()));
+    assert_eq!(postcard::from_bytes(&postcard::to_extend(&all(), Vec::new()).unwrap()), Ok(all()));
     assert_eq!(rmp_serde::from_slice::<All>(&rmp_serde::to_vec(&all()).unwrap()).unwrap(), all());
     assert_eq!(rmp_serde::from_slice::<All>(&rmp_serde::to_vec_named(&all()).unwrap()).unwrap(), all());
 

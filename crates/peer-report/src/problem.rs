@@ -19,9 +19,6 @@ pub enum Problem {
     Panicked(PanicProblem),
     /// The body returned an error.
     Returned(ErrorProblem),
-    /// The body did not pass in one of the nodes.
-    #[serde(skip_deserializing)]
-    Rank(Box<RankFailure>),
     /// One of the nodes did not boot.
     Boot(ErrorProblem),
     /// A linked peer went down. The string describes the peer's exit.
@@ -48,6 +45,10 @@ pub enum Problem {
     Interrupted,
     /// The thread or the runtime for the attempt could not be started.
     NotRun(String),
+    /// The body did not pass in one of the nodes.
+    // A skipped variant must be the last one: postcard would decode each later variant as its neighbour.
+    #[serde(skip_deserializing)]
+    Rank(Box<RankFailure>),
 }
 
 /// A panic.

@@ -73,7 +73,7 @@ impl Interception {
     pub fn open(services: Vec<Arc<dyn Service>>) -> io::Result<Self> {
         let name = format!("peer-calls-{:x}", UnwrapErr(SysRng).random::<u128>());
         let rules: Vec<&Rule> = services.iter().flat_map(|service| service.rules()).collect();
-        let request = postcard::to_stdvec(&(&name, rules)).map_err(io::Error::other)?;
+        let request = postcard::to_extend(&(&name, rules), Vec::new()).map_err(io::Error::other)?;
         let owned = Arc::new(UnixListener::bind_addr(&SocketAddr::from_abstract_name(&name)?)?);
         let (socket, (accepted, outcome)) = (Arc::downgrade(&owned), oneshot::channel());
         // The send fails if the spawn has failed.

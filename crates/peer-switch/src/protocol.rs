@@ -65,7 +65,7 @@ pub struct Counts {
 }
 
 pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
+    let bytes = postcard::to_extend(message, Vec::new()).map_err(io::Error::other)?;
     socket.write_all(&[&bytes.len().to_ne_bytes(), &bytes[..]].concat())
 }
 

@@ -48,7 +48,7 @@ impl Encoding {
 // Callers that know the encoding use the functions below directly. The compiler then generates code for their types in
 // that encoding only.
 
-pub(crate) fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
     value.serialize(&mut Writer::new(out)).map_err(|error| {
         out.truncate(before);
@@ -88,6 +88,18 @@ pub fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
 pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String> {
     let value = T::deserialize(&mut rmp_serde::Deserializer::new(&mut bytes)).map_err(|error| error.to_string())?;
     whole(value, bytes)
+}
+
+/// Encodes a value as MessagePack, with the text form of types such as `SocketAddr`. Serde expects that form inside
+/// flattened and untagged types.
+pub fn to_readable<T: Serialize>(value: &T) -> Result<Vec<u8>, String> {
+    let mut encoder = rmp_serde::Serializer::new(Vec::new()).with_struct_map().with_human_readable();
+    value.serialize(&mut encoder).map(|()| encoder.into_inner()).map_err(|error| error.to_string())
+}
+
+/// Decodes the result of [`to_readable`].
+pub fn from_readable<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    T::deserialize(&mut rmp_serde::Deserializer::new(bytes).with_human_readable()).map_err(|error| error.to_string())
 }
 
 /// Whether `T` is a `Result`, and `bytes` encode its `Err` variant in postcard or MessagePack. The leading bytes are

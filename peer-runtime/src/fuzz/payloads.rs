@@ -64,7 +64,7 @@ pub fn payloads(bytes: &[u8]) -> bool {
     // Compare the debug output, since NaN does not equal itself.
     assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
     let Ok((value, _)) = ours else { return false };
-    assert_eq!(Ok(codec::encoded(&value)), postcard::to_stdvec(&value));
+    assert_eq!(Ok(codec::encoded(&value)), postcard::to_extend(&value, Vec::new()));
     true
 }
 
@@ -81,5 +81,5 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         Value::Scalars(true, '日', 0.5, -2.0, [127, 0, 0, 1].into()),
         Value::NotByteVectors(vec![-1], [1, 200].into(), [3, 4], vec![5, 6]),
     ];
-    values.iter().map(|value| postcard::to_stdvec(value).unwrap()).collect()
+    values.iter().map(|value| postcard::to_extend(value, Vec::new()).unwrap()).collect()
 }

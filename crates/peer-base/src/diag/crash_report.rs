@@ -45,13 +45,13 @@ mod tests {
         let older: WithoutLocation = (Some("at src/kv.rs:7:5".to_owned()), "frames".to_owned(), true);
         let ((place, details, is_overflow), location) = (older.clone(), Location::parse("src/kv.rs:7:5"));
         let report = CrashReport { place, details, is_overflow, frames: location.iter().cloned().collect(), location };
-        let bytes = postcard::to_stdvec(&report).unwrap();
+        let bytes = postcard::to_extend(&report, Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
         assert_eq!(postcard::from_bytes::<WithoutLocation>(&bytes).unwrap(), older);
         let report = CrashReport { frames: Vec::new(), ..report };
-        let bytes = postcard::to_stdvec(&(&older, &report.location)).unwrap();
+        let bytes = postcard::to_extend(&(&older, &report.location), Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), report);
-        let bytes = postcard::to_stdvec(&older).unwrap();
+        let bytes = postcard::to_extend(&older, Vec::new()).unwrap();
         assert_eq!(postcard::from_bytes::<CrashReport>(&bytes).unwrap(), CrashReport { location: None, ..report });
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct SavedState {
 
 impl SavedState {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
-        postcard::to_io(self, [MAGIC, VERSION].concat().into_bytes()).map_err(|error| error.to_string())
+        postcard::to_extend(self, [MAGIC, VERSION].concat().into_bytes()).map_err(|error| error.to_string())
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {

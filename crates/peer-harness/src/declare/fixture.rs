@@ -63,15 +63,10 @@ pub struct Codec {
 impl Codec {
     pub(super) fn of<T: Shareable>() -> Self {
         Self {
-            // MessagePack describes itself, so it carries untagged and flattened types, too.
-            encode: |fixtures| {
-                let mut bytes = Vec::new();
-                fixtures.innermost::<T>().map_or(Ok(()), |value| codec::to_message_pack(value, &mut bytes))?;
-                Ok(bytes)
-            },
+            encode: |fixtures| fixtures.innermost::<T>().map_or(Ok(Vec::new()), codec::to_readable),
             decode: |bytes| match bytes {
                 [] => Ok(None),
-                bytes => Ok(Some(Arc::new(codec::from_message_pack::<T>(bytes)?))),
+                bytes => Ok(Some(Arc::new(codec::from_readable::<T>(bytes)?))),
             },
         }
     }

@@ -44,10 +44,10 @@ pub struct Description {
     pub network: Option<String>,
     pub output: String,
     /// What the peer did during the attempt. Like the next two fields, it is collected only for a bundle.
-    #[serde(skip_deserializing)]
+    #[serde(skip)]
     pub activities: Vec<Activity>,
     /// The peer's resource usage and limits at the time of the failure.
-    #[serde(skip_deserializing)]
+    #[serde(skip)]
     pub limits: Option<Limits>,
     /// Whether the peer runs an older release or an installed program, whose source paths do not refer to this workspace.
     pub is_foreign: bool,

@@ -58,7 +58,7 @@ pub(crate) struct Closed {
 
 pub(crate) fn send(mut stream: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let mut bytes = Vec::new();
-    codec::to_message_pack(message, &mut bytes).map_err(io::Error::other)?;
+    codec::to_postcard(message, &mut bytes).map_err(io::Error::other)?;
     stream.write_all(&[&(bytes.len() as u64).to_le_bytes()[..], &bytes].concat())
 }
 
@@ -66,5 +66,5 @@ pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Resul
     let (mut length, mut bytes) = ([0; 8], Vec::new());
     stream.read_exact(&mut length)?;
     stream.take(u64::from_le_bytes(length)).read_to_end(&mut bytes)?;
-    codec::from_message_pack(&bytes).map_err(io::Error::other)
+    codec::from_postcard(&bytes).map_err(io::Error::other)
 }

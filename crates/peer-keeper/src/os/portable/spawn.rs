@@ -83,7 +83,7 @@ pub(crate) fn spawn(_: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, (Step, io
     if pid == 0 {
         let Err((step, errno)) = prepare(plan, &unwanted).and_then(|()| execute(plan.programs, &args, &env));
         // Fails if the keeper has ended.
-        let _ = postcard::to_stdvec(&(step, errno.raw_os_error())).map(|bytes| report.write_all(&bytes));
+        let _ = postcard::to_extend(&(step, errno.raw_os_error()), Vec::new()).map(|bytes| report.write_all(&bytes));
         exit_now(127);
     }
     let child = u32::try_from(pid).map_err(|_| failed(io::Error::last_os_error()))?;
