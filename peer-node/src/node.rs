@@ -9,7 +9,7 @@ use peer_base::util::name;
 use serde::Serialize;
 
 use crate::api::codec::Encoding;
-use crate::api::mailbox::{Message, Recipient};
+use crate::api::mailbox::{Message, Recipient, Target};
 
 mod async_call;
 mod async_runtime;
@@ -41,6 +41,14 @@ pub use halt::{halt, on_stop, stopping};
 /// Whether this process was started as a node, but has not called `enter` yet.
 pub fn has_not_entered() -> bool {
     boot::PREPARED.lock().is_some()
+}
+
+/// Sends a postcard value of this library to a Rust origin. It uses a mailbox, so an older origin just ignores it.
+pub fn tell_origin(mailbox: &str, payload: Vec<u8>) {
+    if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
+        let to = Target::Name(mailbox.to_owned());
+        node.post(&Message { to, type_name: String::new(), encoding: Encoding::Postcard, payload }, false);
+    }
 }
 
 /// If an origin started this process as a node, activates the node and reports it as started. Otherwise does nothing.

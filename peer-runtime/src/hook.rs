@@ -73,6 +73,10 @@ impl Extension for Runtime {
         scope::send_to_peer(home, message)
     }
 
+    fn before_halt(&self) {
+        scope::before_halt();
+    }
+
     fn note(&self, text: &str) {
         scope::note(text);
     }

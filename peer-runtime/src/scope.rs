@@ -12,6 +12,7 @@ mod events;
 mod eventually;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod handle;
+mod in_node;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod lane;
 mod loans;
@@ -27,7 +28,9 @@ pub mod progress;
 pub(crate) mod public;
 mod route;
 mod settle;
+mod sharing;
 mod stale;
+mod stop_order;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod survivors;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
@@ -45,11 +48,13 @@ pub use current::{
 pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, note};
 pub use eventually::eventually;
 pub use handle::{Attachment, Replayable, Scope};
+pub(crate) use in_node::before_halt;
 pub use nested::Nested;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub use program::{end_by_harness, let_harness_end};
 pub(crate) use route::send_to_peer;
-pub use settle::{read_output, settle, settle_fully, settle_test, take_panic, unknown_crash};
+pub use settle::{settle, settle_fully, settle_test, take_panic, unknown_crash};
+pub use sharing::share_without_scope;
 pub use stale::stale_handles;
 pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use teardown::{Dropping, View, look_before_drops};

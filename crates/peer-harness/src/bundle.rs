@@ -13,5 +13,5 @@ pub(crate) mod sources;
 mod write;
 
 pub(crate) use files::Files;
-pub(crate) use run::{executable, is_wanted};
+pub(crate) use run::{executable, is_wanted, save};
 pub(crate) use write::Bundle;

@@ -13,9 +13,10 @@ use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
 use self::args::Arguments;
+use super::ending::FAILED;
 use super::event::{Note, Summary, events};
 use super::plan::{self, Branch};
-use super::report::{self, ExitGuard, ReportSettings};
+use super::report::{self, ReportSettings};
 use super::run::{self, Cancel, Options};
 use super::settings::{self, Settings};
 use super::{declare, ending, quit, runner};
@@ -23,9 +24,6 @@ use super::{declare, ending, quit, runner};
 mod args;
 mod hints;
 mod signals;
-
-/// The exit status of a failed run. Libtest uses the same.
-const FAILED: u8 = 101;
 
 /// The exit status for invalid command line arguments or environment variables.
 const INVALID_USAGE: u8 = 2;
@@ -89,14 +87,11 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
         filtered: all - tests.len(),
         lasting: None,
     };
-    let guard = ExitGuard::arm(sink.clone());
+    ending::main_began(sink.clone());
     let summary = run::run(&plan, options, &cancel, &sink);
     drop(sink);
     let conclusion = conclude(&summary, reporting.finish());
-    if conclusion.has_failed() {
-        ending::test_failed();
-    }
-    guard.end(if conclusion.has_failed() { FAILED } else { 0 });
+    ending::main_ended(conclusion.has_failed());
     Ok(conclusion)
 }
 

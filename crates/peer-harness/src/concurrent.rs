@@ -5,15 +5,15 @@ use peer_runtime::api::loan::Lifetime;
 use peer_runtime::scope::Scope;
 use tokio::sync::watch;
 
-/// Each test with the id of its scope. A thread of libtest has none.
-static TESTS: Mutex<Vec<(Option<u64>, Lifetime)>> = Mutex::new(Vec::new());
+/// Each test with its scope. A thread of libtest has none.
+static TESTS: Mutex<Vec<(Option<Scope>, Lifetime)>> = Mutex::new(Vec::new());
 
 /// A guard that counts as a running test.
 pub(crate) struct Presence(watch::Sender<()>);
 
 impl Presence {
     pub(crate) fn of_scope(scope: &Scope) -> Self {
-        Self::new(Some(scope.id()))
+        Self::new(Some(scope.clone()))
     }
 
     /// For a thread that runs a plain test, if this executable has libtest.
@@ -21,10 +21,9 @@ impl Presence {
         Self::new(None)
     }
 
-    fn new(scope: Option<u64>) -> Self {
-        let ((sender, lifetime), mut tests) = (watch::channel(()), TESTS.lock());
-        tests.retain(|(_, test)| test.has_changed().is_ok());
-        tests.push((scope, lifetime));
+    fn new(scope: Option<Scope>) -> Self {
+        let (sender, lifetime) = watch::channel(());
+        TESTS.lock().push((scope, lifetime));
         Self(sender)
     }
 
@@ -33,11 +32,23 @@ impl Presence {
     }
 }
 
+impl Drop for Presence {
+    fn drop(&mut self) {
+        let own = self.lifetime();
+        TESTS.lock().retain(|(_, test)| !test.same_channel(&own));
+    }
+}
+
+/// Returns the scopes of the running tests, except those of plain tests.
+pub(crate) fn scopes() -> Vec<Scope> {
+    TESTS.lock().iter().filter_map(|(scope, _)| scope.clone()).collect()
+}
+
 /// Returns the running tests other than that of `scope`, which may have the thread `own`.
 pub(crate) fn others(scope: &Scope, own: Option<&Lifetime>, has_libtest: bool) -> Vec<Lifetime> {
-    let is_other = |(id, test): &&(Option<u64>, Lifetime)| match id {
-        Some(id) => scope.and_outer().all(|own| own.id() != *id),
+    let is_other = |(other, test): &&(Option<Scope>, Lifetime)| match other {
+        Some(other) => scope.and_outer().all(|own| own.id() != other.id()),
         None => has_libtest && !own.is_some_and(|own| own.same_channel(test)),
     };
-    TESTS.lock().iter().filter(is_other).map(|(_, test)| test.clone()).filter(|it| it.has_changed().is_ok()).collect()
+    TESTS.lock().iter().filter(is_other).map(|(_, test)| test.clone()).collect()
 }

@@ -1,24 +1,36 @@
-//! Runs when a process that has started peers exits. Ends the scopes that are left, which are those of the peers that
-//! have outlived their tests and the scope of the program, and reports the results of plain tests.
+//! The exit handler of the harness, and the only place that decides the exit status.
+//!
+//! It ends the scopes that are left: those of open groups, of peers that have outlived their tests, and of the program.
+//! It also reports the results of plain tests.
 
 use std::ffi::{c_int, c_void};
-use std::panic::resume_unwind;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use peer_base::diag::libraries::libtest;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{io_thread, name, threads};
+use peer_base::util::{io_thread, threads};
 use peer_report::problem::Problem;
 use peer_runtime::api::options::Crashes;
 use peer_runtime::api::warning::Policy;
+use peer_runtime::process::{client, host};
 use peer_runtime::scope::{Occasion, Scope};
 use peer_runtime::util::cargo;
 use peer_runtime::{os, scope};
 
-use super::event::Note;
+use super::event::{EventSink, Note};
 use super::outcome::{Consequences, Ended};
 use super::plain_test::ended;
-use super::report;
+use super::{report, runner, running};
+
+/// The exit status of a failed run. Libtest uses the same.
+pub(super) const FAILED: u8 = 101;
+
+/// The event sink of the run under `peer::main!()`, and whether that run has failed.
+static MAIN_SINK: OnceLock<EventSink> = OnceLock::new();
+static MAIN_HAS_FAILED: OnceLock<bool> = OnceLock::new();
+
+/// Closes the groups that are still open under libtest.
+static CLOSE_GROUPS: OnceLock<fn()> = OnceLock::new();
 
 /// The id of the process that installed the exit handler, or 0. A forked child has a different id, and therefore skips
 /// the handler.
@@ -44,9 +56,26 @@ pub(super) fn arm() {
 /// Installs the exit handler for a process that may or may not run tests. Further calls do nothing.
 pub(super) fn arm_for_program() {
     if WATCHED.swap(std::process::id(), Ordering::SeqCst) == 0 {
+        if cargo::has_name_of_test() {
+            client::run_by(std::os::unix::process::parent_id());
+        }
         scope::let_harness_end();
         os::at_exit_with(on_exit);
     }
+}
+
+#[cfg(feature = "harness")]
+pub(super) fn main_began(sink: EventSink) {
+    MAIN_SINK.get_or_init(|| sink);
+}
+
+#[cfg(feature = "harness")]
+pub(super) fn main_ended(has_failed: bool) {
+    MAIN_HAS_FAILED.get_or_init(|| has_failed);
+}
+
+pub(super) fn close_groups_with(close: fn()) {
+    CLOSE_GROUPS.get_or_init(|| close);
 }
 
 /// Makes this process exit with a failure status because of a crash. The caller must print the crash.
@@ -71,25 +100,38 @@ pub(super) fn plain_test_ended(scope: &Scope) {
     PLAIN_TESTS.lock().retain(|running| running.id() != scope.id());
 }
 
-extern "C" fn on_exit(status: c_int, _: *mut c_void) {
+extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
     if WATCHED.load(Ordering::SeqCst) != std::process::id() {
         return;
     }
-    // The exiting thread has already lost its thread-locals, so clean up on a new thread. If that thread cannot be
-    // started, the keeper still kills all peers.
-    let has_late_crash = scope::end_by_harness(|| {
-        threads::run_apart("peer-exit", move || conclude(status));
-    });
-    if (has_late_crash || HAS_CRASH.load(Ordering::SeqCst)) && status == 0 {
-        report::fail_process();
+    let (running, sink) = (running::names(), MAIN_SINK.get());
+    let is_early = MAIN_HAS_FAILED.get().is_none() && (sink.is_some() || !running.is_empty());
+    // Under `peer::main!()`, neither a test nor an abandoned thread can choose the status by calling `exit`.
+    let status = sink.map_or(passed, |_| if MAIN_HAS_FAILED.get() == Some(&false) { 0 } else { FAILED.into() });
+    // The exiting thread has already lost its thread-locals, so clean up on a new thread. Without the cleanup, the keeper
+    // still kills all peers. It is left out while the scheduler of `peer::main!()` could start further tests.
+    let clean_up = || _ = threads::run_apart("peer-exit", move || conclude(status));
+    let has_late_crash = !(is_early && sink.is_some()) && scope::end_by_harness(clean_up);
+    if is_early {
+        report::early_exit(running, sink);
+    }
+    // The parent process sees only the lowest eight bits of the status.
+    let must_fail = is_early || has_late_crash || HAS_CRASH.load(Ordering::SeqCst);
+    let status = if must_fail && status & 0xff == 0 { FAILED.into() } else { status };
+    if is_early || status != passed {
+        // This skips the remaining exit handlers, among them these two.
+        host::leave_all();
+        client::end_keeper();
+        os::exit_now(status)
     }
 }
 
 fn conclude(status: c_int) {
+    CLOSE_GROUPS.get().inspect(|close| close());
     let seems_failed = || HAS_FAILED_TEST.load(Ordering::SeqCst) || ended::any_seems_failed();
     // Only the Linux back end passes the real exit status to the exit handler. With the portable back end, rely on the
     // recorded test failures instead.
-    let has_failed = if os::IS_LINUX_BACKEND { status != 0 } else { seems_failed() };
+    let has_failed = status != 0 || !os::IS_LINUX_BACKEND && seems_failed();
     let unfinished = std::mem::take(&mut *PLAIN_TESTS.lock());
     unfinished.iter().for_each(scope::settle_fully);
     let mut remaining = scope::remaining_scopes();
@@ -101,11 +143,16 @@ fn conclude(status: c_int) {
     // A scope without peers can still have warnings about its checks.
     remaining.retain(Scope::is_test);
     remaining.push(scope::root().clone());
-    let ending = remaining.iter().map(|scope| (scope, runs_tests)).chain(unfinished.iter().map(|scope| (scope, false)));
-    // After a failure, as after a skip, only the peers matter, and not the checks that were cut short.
-    let all = conclude_together(ending.collect(), if has_failed { Ended::Skipped } else { Ended::Passed });
+    let occasion = if runs_tests { Occasion::RunEnded } else { Occasion::Exit };
+    for (scopes, occasion) in [(&unfinished, Occasion::Exit), (&remaining, occasion)] {
+        io_thread::handle().block_on(Scope::end(&Vec::from_iter(scopes), occasion));
+    }
     report::flush_live();
-    all.into_iter().for_each(print);
+    // After a failure, as after a skip, only the peers matter, and not the checks that were cut short.
+    let ended = if has_failed { Ended::Skipped } else { Ended::Passed };
+    for scope in remaining.iter().chain(&unfinished) {
+        print(Consequences::of(scope.incidents().settle(ended.context(), |_| false), ended));
+    }
     if ended::any_has_crash() {
         fail_run();
     }
@@ -118,29 +165,7 @@ fn conclude(status: c_int) {
 
 /// Whether this process is a test executable. It may have its own `main`, and it may be stripped and renamed.
 fn runs_tests(has_peers: bool) -> bool {
-    let has_libtest =
-        || std::fs::read(name::own_path()).is_ok_and(|own| os::contains(&own, &libtest::private_variable()));
-    HAS_HARNESS.load(Ordering::SeqCst)
-        || cargo::has_name_of_test()
-        || has_peers && !os::functions::has_symbols() && has_libtest()
-}
-
-/// Ends the scopes concurrently. Each comes with whether its peers are to be stopped.
-fn conclude_together(scopes: Vec<(&Scope, bool)>, ended: Ended) -> Vec<Consequences> {
-    let stopping: Vec<_> = scopes.iter().filter_map(|(scope, stops)| stops.then_some(*scope)).collect();
-    io_thread::handle().block_on(Scope::prepare_last_stop(&stopping));
-    let conclude = |(scope, stops): (&Scope, bool)| {
-        Consequences::of(scope.conclude(if stops { Occasion::RunEnded } else { Occasion::Exit }).incidents, ended)
-    };
-    std::thread::scope(|threads| {
-        let spawn =
-            |scope| std::thread::Builder::new().spawn_scoped(threads, move || conclude(scope)).map_err(|_| scope);
-        let all: Vec<_> = scopes.into_iter().map(spawn).collect();
-        // If a thread cannot start, this thread does its work.
-        let join =
-            |thread: std::thread::ScopedJoinHandle<'_, _>| thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-        all.into_iter().map(|spawned| spawned.map_or_else(conclude, join)).collect()
-    })
+    HAS_HARNESS.load(Ordering::SeqCst) || cargo::has_name_of_test() || has_peers && runner::has_libtest()
 }
 
 fn print(Consequences { problem, warnings }: Consequences) {

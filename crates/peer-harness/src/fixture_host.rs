@@ -5,8 +5,8 @@
 //! them. It watches the runner's process, and has its own keeper.
 //!
 //! Nextest's verdict is that of its tests, so a failure of the group must fail one of them. The host therefore closes
-//! the group with the last test, and repeats a failure to the retry of the test that has reported it. If the host
-//! cannot know which test is the last, it closes the group when the run ends.
+//! the group while its last selected test waits. If the selection is unknown, any test may be the last one, so the group
+//! closes whenever no test is using it, and the next test starts another host.
 
 use std::collections::HashSet;
 use std::ffi::OsString;
@@ -22,20 +22,21 @@ use peer_base::util::{io_thread, threads};
 use peer_node::diag::failure;
 use peer_node::diag::panic::{self, PanicOutput};
 use peer_report::problem::Problem;
-use peer_runtime::api::verdict::Judgement;
+use peer_runtime::api::verdict::{Context, Judgement};
 use peer_runtime::api::warning::Policy;
-use peer_runtime::os::{self, ProcessHandle, processes};
+use peer_runtime::os::{self, ProcessHandle};
 use peer_runtime::process::run::Run;
-use peer_runtime::scope::{self, Scope};
+use peer_runtime::scope::{self, Occasion, Scope};
 
-use super::declare::{self, Hook};
+use super::declare::{self, Hook, Repeat};
 use super::event::{Event, Events, Note, events};
 use super::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
-use super::plan::{self, Branch};
-use super::run::shared::wire::{self, Closed, Closing, Failures, Opened, Request};
+use super::plan::Branch;
+use super::run::shared::wire::{self, Closed, Closing, Opened, Request};
 use super::run::{Cancel, Hooks, Open, Results, Surroundings, shared};
+use super::selection::Selection;
 use super::settings::Settings;
-use super::{ending, report};
+use super::{ending, report, runner};
 
 /// After the end of the run, how long a host waits for the hosts of its nested groups to close.
 const NESTED: Duration = Duration::from_secs(120);
@@ -44,6 +45,8 @@ const NESTED: Duration = Duration::from_secs(120);
 static SCOPE: OnceLock<Scope> = OnceLock::new();
 
 enum Input {
+    /// A `Close` follows each of these.
+    Connected,
     Open(Option<String>, Arc<UnixStream>),
     /// A client leaves. Without a stream, it has been killed.
     Close {
@@ -52,6 +55,13 @@ enum Input {
         stream: Option<Arc<UnixStream>>,
     },
     RunEnded,
+}
+
+impl Input {
+    fn lost(is_host: bool) -> Self {
+        let closing = Closing { tests: Vec::new(), has_failed: true, may_retry: true, is_last: false };
+        Self::Close { closing, is_host, stream: None }
+    }
 }
 
 /// Never returns if the arguments make this process a host. Runs before `main`.
@@ -81,18 +91,24 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     watch_run(cancel.clone(), inputs.clone())?;
     threads::spawn("peer-listener", move || {
         for stream in listener.incoming().flatten() {
-            let inputs = inputs.clone();
-            // Without the thread, the client sees its connection close.
-            let _ = threads::spawn("peer-client", move || converse(&Arc::new(stream), &inputs));
+            // This thread counts the clients, so that the one that has started this host is never overtaken. A send fails
+            // only if the host is closing.
+            let _ = inputs.send(Input::Connected);
+            let own = inputs.clone();
+            if threads::spawn("peer-client", move || converse(&Arc::new(stream), &own)).is_err() {
+                let _ = inputs.send(Input::lost(false));
+            }
         }
     })?;
     let (suite, (sink, events)) = (Branch::suite(&declare::tests()), events());
     let hooks = Hooks { cancel: &cancel, sink: &sink, results: &Results::new(&sink, 0, false) };
     let path = suite.down_to(init);
     let group = path.last().ok_or_else(|| io::Error::other("no test needs this hook"))?.group;
-    let runs_ignored = processes::arguments(Run::own().pid).iter().any(|it| it.starts_with(b"--run-ignored"));
-    let remaining = plan::members(group, runs_ignored).into_iter().collect();
-    let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, crash: None, has_failed: false };
+    // In a retry or in another round, an earlier host may have served some of the selected tests.
+    let is_first = !runner::is_retry() && path.iter().all(|branch| branch.group.repeat == Repeat::ONCE);
+    let remaining = Selection::of_nextest(Run::own().pid).filter(|_| is_first).map(|it| it.members(group));
+    let remaining = remaining.unwrap_or_default();
+    let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, has_failed: false };
     let opened = host.open(&path);
     if !matches!(opened, Opened::Ready(..)) {
         // This host stays to repeat its refusal, and must not keep the groups around it open meanwhile.
@@ -100,28 +116,15 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     }
     let last = host.attend(opened, &inbox);
     host.close();
-    host.report_root();
+    host.end_root();
     // A test that comes after this starts another host.
-    let remove = || std::fs::remove_file(shared::socket(init));
-    let Some(Last { stream, closed, is_certain }) = last else {
-        report::after_run(&host.events);
-        return remove();
-    };
-    // A send fails if the client has been killed.
-    let closed = host.news(closed);
-    let Some((_, failure)) = closed.failures.iter().find(|(_, failure)| !is_certain && !failure.is_skip()) else {
-        return remove().inspect(|()| drop(wire::send(&stream, &closed)));
-    };
-    let _ = wire::send(&stream, &closed);
-    // Nextest may retry the test that has reported the failure. With a new fixture, that test would pass.
-    for input in &inbox {
-        match input {
-            Input::Open(_, stream) => drop(wire::send(&stream, &Opened::Refused(Box::new(failure.clone())))),
-            Input::Close { stream, .. } => stream.iter().for_each(|it| drop(wire::send(it, &Closed::default()))),
-            Input::RunEnded => break,
-        }
+    let removed = std::fs::remove_file(shared::files::socket(&init.path()));
+    match last {
+        // The send fails if the client has been killed.
+        Some((stream, closed)) => drop(wire::send(&stream, &host.news(closed))),
+        None => report::after_run(&host.events),
     }
-    remove()
+    removed
 }
 
 /// Tells the host when the run ends, and interrupts an init hook that is still running then.
@@ -139,26 +142,35 @@ fn watch_run(cancel: Cancel, inputs: Sender<Input>) -> io::Result<()> {
 
 /// Reads the requests of one client. A send fails only if the host is closing, or if the client has been killed.
 fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
-    let Ok(Request::Open { test }) = wire::receive(stream) else { return };
+    let Ok(Request::Open { test }) = wire::receive(stream) else { return drop(inputs.send(Input::lost(false))) };
     let is_host = test.is_none();
     let _ = inputs.send(Input::Open(test, Arc::clone(stream)));
-    let (closing, stream) = loop {
+    let last = loop {
         match (wire::receive(stream), SCOPE.get()) {
             (Ok(Request::Diagnose { problem, began, ago }), Some(scope)) => {
                 let _ = wire::send(stream, &diagnose(scope, problem, began, ago));
             }
-            (Ok(Request::Share { test, began, policy }), Some(scope)) => {
-                let since = Instant::now().checked_sub(began.elapsed().unwrap_or_default()).unwrap_or(scope.since());
-                scope::settle_fully(scope);
-                io_thread::handle().block_on(scope.finish_crashes());
-                scope.adopt_policy(&test, since, policy);
-                let _ = wire::send(stream, &());
+            (Ok(Request::Check { test, began, policy }), Some(scope)) => {
+                let _ = wire::send(stream, &check(scope, &test, began, policy));
             }
-            (Ok(Request::Close(closing)), _) => break (closing, Some(Arc::clone(stream))),
-            _ => break (Closing { tests: Vec::new(), has_failed: true, is_last: false }, None),
+            (Ok(Request::Close(closing)), _) => {
+                break Input::Close { closing, is_host, stream: Some(Arc::clone(stream)) };
+            }
+            _ => break Input::lost(is_host),
         }
     };
-    let _ = inputs.send(Input::Close { closing, is_host, stream });
+    let _ = inputs.send(last);
+}
+
+/// Checks the peers after a test that `began` at this time. Returns the crashes that fail the test.
+fn check(scope: &Scope, test: &str, began: SystemTime, policy: Policy) -> Option<Remote> {
+    let since = Instant::now().checked_sub(began.elapsed().unwrap_or_default()).unwrap_or(scope.since());
+    io_thread::handle().block_on(scope.come_to_rest());
+    io_thread::handle().block_on(scope.finish_crashes());
+    scope.add_user(test, since, policy);
+    let mut crashes = scope.incidents().judged(since, Context::Test, policy);
+    crashes.retain(|it| it.verdict == Judgement::Fails(None));
+    Consequences::of(crashes, Ended::Passed).problem.map(|problem| diagnose(scope, problem, began, Duration::ZERO))
 }
 
 /// Collects the evidence for a test that `began` at this time, and failed `ago`.
@@ -177,24 +189,14 @@ fn diagnose(scope: &Scope, problem: Problem, began: SystemTime, ago: Duration) -
     Remote::from(outcome.into_attempt()).during(took, age)
 }
 
-/// The client after which the group closes, and its reply so far.
-struct Last {
-    stream: Arc<UnixStream>,
-    closed: Closed,
-    /// Whether it is known that no other test will come.
-    is_certain: bool,
-}
-
 struct Host<'a> {
     init: &'static Hook,
     hooks: Hooks<'a>,
     events: Events,
     /// The shared groups around this one, and then this one.
     groups: Vec<Open>,
-    /// The tests of the group that have not passed yet. Nextest may retry one that has failed.
+    /// The tests that are certain to come. It is empty if the selection is unknown.
     remaining: HashSet<String>,
-    /// The failures of the group's peers, and the tests that have reported them.
-    crash: Option<(Failures, Vec<String>)>,
     has_failed: bool,
 }
 
@@ -237,14 +239,19 @@ impl Host<'_> {
         Opened::Refused(Box::new(failure.map_or_else(|| AttemptOutcome::default().into_attempt().into(), |it| it.1)))
     }
 
-    /// Serves the clients until the group must close. Returns `None` if the run has ended.
-    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<Last> {
+    /// Serves the clients until the group must close. Returns the last client and its reply so far, or `None` if the run
+    /// has ended.
+    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<(Arc<UnixStream>, Closed)> {
         let (mut clients, mut hosts, mut has_run_ended) = (0_usize, 0_usize, false);
         while !has_run_ended || hosts > 0 {
             // A send fails if the client has been killed, which its own thread reports.
             match inbox.recv_timeout(if has_run_ended { NESTED } else { Duration::MAX }).ok()? {
+                Input::Connected => clients += 1,
                 Input::Open(test, stream) => {
-                    (clients, hosts) = (clients + 1, hosts + usize::from(test.is_none()));
+                    hosts += usize::from(test.is_none());
+                    if test.as_ref().is_some_and(|test| !self.remaining.contains(test)) {
+                        self.remaining.clear();
+                    }
                     let is_sent = wire::send(&stream, &opened).is_ok();
                     if is_sent && matches!(&opened, Opened::Refused(remote) if !remote.is_skip()) {
                         opened = Opened::FailedBefore(test.unwrap_or_default());
@@ -253,10 +260,11 @@ impl Host<'_> {
                 Input::Close { closing, is_host, stream } => {
                     (clients, hosts) = (clients - 1, hosts - usize::from(is_host));
                     let closed = self.leave(&closing, clients == hosts);
+                    // After a failed init hook, the host stays to refuse the other tests and the retries.
+                    let is_needed =
+                        clients > 0 || !self.remaining.is_empty() || matches!(opened, Opened::FailedBefore(_));
                     match stream {
-                        Some(stream) if closing.is_last || clients == 0 && self.remaining.is_empty() => {
-                            return Some(Last { stream, closed, is_certain: closing.is_last || has_run_ended });
-                        }
+                        Some(stream) if closing.is_last || !is_needed => return Some((stream, closed)),
                         stream => stream.into_iter().for_each(|stream| drop(wire::send(&stream, &closed))),
                     }
                 }
@@ -267,36 +275,31 @@ impl Host<'_> {
     }
 
     /// Returns what a client that leaves must report. Nextest's verdict is that of its tests, so a crash must fail one of
-    /// them, and again if that test is retried. Unless the test `is_alone`, a running test may still allow the crash.
-    fn leave(&mut self, Closing { tests, has_failed, is_last }: &Closing, is_alone: bool) -> Closed {
+    /// them. Unless the test `is_alone`, a running test may still allow a warning.
+    fn leave(&mut self, Closing { tests, has_failed, may_retry, is_last }: &Closing, is_alone: bool) -> Closed {
         self.has_failed |= has_failed;
         if tests.is_empty() || *is_last {
             return Closed::default();
         }
         if is_alone {
             self.groups.last_mut().into_iter().for_each(|open| self.hooks.report_incidents(open));
-            self.report_root();
         }
-        let mut closed = self.news(Closed::default());
-        match &self.crash {
-            _ if !closed.failures.is_empty() => self.crash = Some((closed.failures.clone(), tests.clone())),
-            Some((failures, reporters)) if reporters == tests => closed.failures.clone_from(failures),
-            _ => {}
-        }
+        let closed = self.news(Closed::default());
         self.has_failed |= !closed.failures.is_empty();
-        if !has_failed && closed.failures.is_empty() {
+        // The retry of a test that reports a failure of the fixture does not come here.
+        if !(*has_failed && *may_retry && closed.failures.is_empty()) {
             self.remaining.retain(|test| !tests.contains(test));
         }
         closed
     }
 
-    /// Reports the crashes of the peers that belong to this process, and not to the group.
-    fn report_root(&self) {
-        io_thread::handle().block_on(scope::root().finish_crashes());
-        let failures = scope::root().incidents().settle(|it| !matches!(it.verdict, Judgement::Fails(_)));
-        if let Some(problem) = Consequences::of(failures, Ended::Passed).problem {
-            self.hooks.refuse(self.init, problem);
-        }
+    /// Stops the peers that belong to this process and not to the group, and reports their incidents.
+    fn end_root(&self) {
+        io_thread::handle().block_on(Scope::end(&Vec::from_iter(&scope::remaining_scopes()), Occasion::RunEnded));
+        let all = scope::remaining_scopes().into_iter().flat_map(|it| it.incidents().settle(Context::Test, |_| false));
+        let Consequences { problem, warnings } = Consequences::of(all.collect(), Ended::Passed);
+        warnings.into_iter().for_each(|line| self.hooks.sink.note(&self.init.path(), Note::Caveat(line)));
+        problem.map(|problem| self.hooks.refuse(self.init, problem));
     }
 
     /// Adds the results and the notes that the hooks have produced since the last call.

@@ -33,6 +33,7 @@ pub mod run;
 mod runner;
 mod running;
 mod scenario;
+mod selection;
 mod settings;
 mod single;
 mod skip;

@@ -3,12 +3,9 @@
 //! Libtest runs each test on its own thread, and joins the thread before it prints the result. A test's scope is
 //! created when one of its threads first needs a scope. A thread-local destructor ends the scope.
 //!
-//! Libtest does not tell this library whether a test passed. A panic or a returned error is therefore reported
-//! immediately, while libtest still captures the output. All other evidence waits for the exit of the process, and is
-//! kept if the run fails.
-//!
-//! Libtest prints a returned error through a function of the standard library, which `os::observe_tests` intercepts.
-//! Where that is impossible, the peers' output goes into libtest's capture as it arrives (`report/forwarded.rs`).
+//! Libtest does not tell this library whether a test passed. A panic is therefore reported immediately, while libtest
+//! still captures the output. For any other failure, the peers' output goes into that capture as it arrives
+//! (`report/forwarded.rs`). All other evidence waits for the exit of the process, and is kept if the run fails.
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a line says so. The
 //! linked peer of a `#[peer_test]` always ends with its test.
@@ -17,47 +14,36 @@ pub(super) mod ended;
 mod evidence;
 mod hang;
 mod lineage;
-mod role;
 mod running;
 mod thread;
 
-use std::cell::{Cell, RefCell};
-use std::fmt::Arguments;
+use std::cell::Cell;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, LazyLock, Once};
+use std::sync::{Arc, Once};
 use std::time::SystemTime;
 
 pub(crate) use lineage::follow_threads;
-use peer_base::diag::libraries::language::BACKTRACE_OF_ERROR;
-use peer_base::diag::libraries::libtest;
 use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, Record};
-use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
+use peer_report::problem::{PanicProblem, Problem};
 use peer_runtime::api::loan::Loan;
-use peer_runtime::os;
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, Threads};
 
 use self::lineage::{Founder, Owner, Relation};
-use self::role::Role;
 use self::running::PlainTest;
 use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};
 use super::event::Note;
-use super::{ending, outcome, report};
+use super::selection::Selection;
+use super::{ending, outcome, report, runner};
 
-pub(crate) const THREADS: Threads = Threads { existing, created, loan };
-
-/// Whether libtest's handling of a test's result can be observed in this executable.
-static IS_OBSERVED: LazyLock<bool> =
-    LazyLock::new(|| thread::knows_libtest() && os::observe_tests(returned_error, capture_ends));
+pub(crate) const THREADS: Threads = Threads { existing, created, loan, flush };
 
 thread_local! {
     /// Whether this thread has already been classified as running a plain test or not.
     static IS_KNOWN: Cell<bool> = const { Cell::new(false) };
-    /// Set while the error of a test is formatted. It receives that error if it is a `Failure`.
-    static PRINTED: RefCell<Option<Option<Problem>>> = const { RefCell::new(None) };
 }
 
 fn existing() -> Option<Scope> {
@@ -79,49 +65,44 @@ fn inherited(owner: &Owner) -> Option<Scope> {
 }
 
 fn created() -> Option<Scope> {
-    if let Some(scope) = existing() {
-        return Some(scope);
-    }
-    if !IS_KNOWN.replace(true) {
-        let role = thread::role();
-        if role == Role::Unknown {
-            ending::arm_for_program();
-        } else {
-            watch();
-            // A test that uses only the server of another test gets its scope when it fails.
-            LazyLock::force(&IS_OBSERVED);
-        }
-        match lineage::relation() {
-            Relation::Founder(founder) => begin_own(&founder, role),
-            Relation::Descendant(Owner::Founder(founder), _) => {
-                begin(&founder, thread::role_of_founder(founder.name.get().and_then(Option::as_deref)));
-            }
-            Relation::Unknown if role.is_test() => begin_own(&*lineage::found()?, role),
-            _ => {}
-        }
-    }
-    existing()
+    let own = existing().or_else(|| (!IS_KNOWN.replace(true)).then(begin)?);
+    let is_inside =
+        |test: &Scope| own.as_ref().is_none_or(|own| test.outer().iter().any(|group| group.id() == own.id()));
+    only_test().filter(is_inside).or(own)
 }
 
-fn begin_own(founder: &Founder, role: Role) {
+/// Returns the running test, if this process runs no other. Every thread works for that test.
+fn only_test() -> Option<Scope> {
+    // A campaign runs several rounds of its test at once.
+    let running = Selection::own().is_one_test().then(|| [concurrent::scopes(), ending::plain_tests()].concat())?;
+    <[Scope; 1]>::try_from(running).ok().map(|[test]| test).filter(Scope::has_threads)
+}
+
+/// Begins the plain test of the calling thread, if there is one.
+fn begin() -> Option<Scope> {
     // The name of an exiting thread cannot be read, but such a thread has no lineage any more.
-    founder.record_name();
-    begin(founder, role);
-}
-
-fn begin(founder: &Founder, role: Role) {
-    if role == Role::PresumedTest {
-        warn_of_unrecognised_libtest();
+    let founder = match lineage::relation() {
+        Relation::Founder(founder) => Some(founder).inspect(|own| own.record_name()),
+        Relation::Descendant(Owner::Founder(founder), _) => Some(founder),
+        Relation::Unknown if thread::runs_test() => lineage::found().inspect(|own| own.record_name()),
+        _ => None,
+    };
+    if let Some(founder) = founder {
+        let name = founder.name.get().cloned().flatten().filter(|name| thread::is_test(name));
+        founder.test.get_or_init(|| name.inspect(|_| watch()).map(PlainTest::begin));
     }
-    let name = founder.name.get().cloned().flatten().filter(|_| role.is_test());
-    founder.test.get_or_init(|| {
-        let name = name?;
+    let scope = existing();
+    if scope.is_none() && std::thread::current().name() != Some("main") && runner::has_libtest() {
         watch();
-        Some(PlainTest::begin(name, *IS_OBSERVED))
-    });
+    }
+    ending::arm_for_program();
+    scope
 }
 
 fn loan() -> Option<Loan> {
+    if only_test().is_some() {
+        return None;
+    }
     let (owner, threads) = match lineage::relation() {
         Relation::Descendant(owner, threads) => (owner, threads),
         Relation::Unknown => {
@@ -135,7 +116,7 @@ fn loan() -> Option<Loan> {
         Owner::Founder(founder) => founder.presence.lock().as_ref().map(Presence::lifetime),
         Owner::Scope(_) => None,
     };
-    let other_tests = concurrent::others(&scope, own.as_ref(), thread::may_have_libtest());
+    let other_tests = concurrent::others(&scope, own.as_ref(), runner::has_libtest());
     (!other_tests.is_empty()).then_some(Loan { threads, other_tests })
 }
 
@@ -146,19 +127,6 @@ fn warn_if_not_followed() {
             directory last until the executable exits; pass the test's `peer::scope()` to it, and call `enter()` there";
         WARNED.call_once(|| report::print_note("", &Note::Caveat(text.to_owned())));
     }
-}
-
-fn warn_of_unrecognised_libtest() {
-    static WARNED: Once = Once::new();
-    WARNED.call_once(|| {
-        let text = format!(
-            "`peer` does not recognise this version of libtest, in which `{}` has changed, so it cannot tell a plain \
-             test from another thread: each thread that is named like a function counts as a test, and gets its own \
-             scope; `#[peer_test]` is not affected",
-            libtest::BEGIN_BACKTRACE
-        );
-        report::print_note("", &Note::Caveat(text));
-    });
 }
 
 /// A guard that prevents the calling thread from being treated as a plain test. The guard is needed because libtest's
@@ -221,6 +189,10 @@ fn settle() {
         scope::scope();
     }
     scope::settle_test();
+    flush();
+}
+
+fn flush() {
     with_test(|test, _| test.flush());
 }
 
@@ -238,7 +210,7 @@ fn panicked(record: &Record) -> bool {
     let is_test = with_test(|test, is_own| test.failed(problem, is_own)).is_some();
     // Record the failure only for a plain test. A `#[peer_test]` reports its own verdict, and its threads can be
     // recognized by their scope.
-    if is_test || scope::existing().is_none() && thread::role().is_test() {
+    if is_test || scope::existing().is_none() && thread::runs_test() {
         ending::test_failed();
     }
     // If a linked peer of a `#[peer_test]` has crashed, print the crash now, before the panic message. The test's
@@ -249,41 +221,8 @@ fn panicked(record: &Record) -> bool {
     false
 }
 
-/// Runs in place of the function that prints the error of a test, which is `print`.
-fn returned_error(error: Arguments<'_>, print: fn(Arguments<'_>)) {
-    if !matches!(lineage::relation(), Relation::Founder(_)) {
-        return print(error);
-    }
-    // Formatting comes last, because `anyhow` may take seconds to resolve its backtrace.
-    with_test(|test, _| test.scope().end_teardown());
-    failure::met();
-    let at = Some(SystemTime::now());
-    PRINTED.set(Some(None));
-    let line = error.to_string();
-    // Libtest prints the backtrace after the report.
-    let text = line.split_once(BACKTRACE_OF_ERROR).map_or(&*line, |(error, _)| error);
-    let text = text.strip_prefix("Error: ").unwrap_or(text).trim_end().to_owned();
-    let problem =
-        PRINTED.take().flatten().unwrap_or(Problem::Returned(ErrorProblem { text, at, ..Default::default() }));
-    if with_test(|test, is_own| test.failed(problem, is_own)).is_some() {
-        ending::test_failed();
-    }
-    print(format_args!("{line}"));
-}
-
-/// Runs before libtest takes the capture from the calling thread: after a test, and for a moment at each spawn.
-fn capture_ends() {
-    with_test(|test, is_own| (is_own && !thread::is_in_test()).then(|| test.print_unreported_output()));
-}
-
 fn printed_failure(failure: &Failure) {
-    let problem = || outcome::returned(BodyError::of_failure(failure));
-    if PRINTED.try_with(|printed| printed.borrow().is_some()) == Ok(true) {
-        return PRINTED.set(Some(Some(problem())));
-    }
     // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
-    with_test(|test, is_own| {
-        (is_own && !(*IS_OBSERVED && os::observes_errors()) && thread::prints_result())
-            .then(|| test.may_have_failed(problem()))
-    });
+    let problem = || outcome::returned(BodyError::of_failure(failure));
+    with_test(|test, is_own| (is_own && thread::prints_result()).then(|| test.may_have_failed(problem())));
 }

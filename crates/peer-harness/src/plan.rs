@@ -7,5 +7,5 @@ mod weight;
 
 pub(crate) use check::problems;
 pub(crate) use order::shuffled;
-pub(crate) use tree::{Branch, Item, before_in_sequence, members};
+pub(crate) use tree::{Branch, Item, before_in_sequence};
 pub(crate) use weight::{reservation, weight};

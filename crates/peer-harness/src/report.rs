@@ -9,7 +9,7 @@
 #[cfg(feature = "harness")]
 mod bundle;
 mod campaign;
-mod exit_guard;
+mod early_exit;
 mod forwarded;
 #[cfg(feature = "harness")]
 mod human;
@@ -41,15 +41,13 @@ mod settings;
 mod terminal;
 mod uncaptured;
 
-#[cfg(feature = "harness")]
-pub(crate) use exit_guard::ExitGuard;
-pub(crate) use exit_guard::{arm as guard_exits, fail_process};
+pub(crate) use early_exit::early_exit;
 pub(crate) use forwarded::Forwarded;
 pub(crate) use libtest::{Destination, Libtest};
 pub(crate) use live::{flush as flush_live, sink as live_sink};
 pub(crate) use notes::note;
 pub(crate) use plain::problems;
-pub(crate) use plain_test::{PlainReport, print_captured};
+pub(crate) use plain_test::{PlainReport, print_captured, save_output};
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{list, print, start};
 #[cfg(feature = "harness")]

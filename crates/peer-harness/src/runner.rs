@@ -1,4 +1,16 @@
-//! Detects nextest.
+//! What a test process knows about its runner.
+
+use std::sync::LazyLock;
+
+use peer_base::diag::libraries::libtest;
+use peer_base::util::setting;
+use peer_runtime::os::functions::has_constant;
+
+/// Whether this executable contains libtest. The answer is the same in every profile, because it needs no symbol.
+pub(crate) fn has_libtest() -> bool {
+    static FOUND: LazyLock<bool> = LazyLock::new(|| libtest::variables().iter().any(|name| has_constant(name)));
+    *FOUND
+}
 
 /// Whether nextest runs this process.
 pub(crate) fn is_nextest() -> bool {
@@ -11,4 +23,20 @@ pub(crate) fn is_process_per_test() -> bool {
         Some(mode) => mode == "process-per-test",
         None => is_nextest(),
     }
+}
+
+/// Whether nextest has run the test of this process before.
+pub(crate) fn is_retry() -> bool {
+    setting::text("NEXTEST_ATTEMPT").is_some_and(|attempt| attempt != "1")
+}
+
+/// Whether nextest may run the test of this process again if it fails. Older versions do not count the attempts.
+pub(crate) fn may_retry() -> bool {
+    is_nextest()
+        && setting::text("NEXTEST_ATTEMPT").is_none_or(|it| Some(it) != setting::text("NEXTEST_TOTAL_ATTEMPTS"))
+}
+
+/// The iteration of nextest's stress test.
+pub(crate) fn iteration() -> Option<String> {
+    setting::text("NEXTEST_STRESS_CURRENT")
 }

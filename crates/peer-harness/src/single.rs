@@ -11,7 +11,7 @@ use peer_runtime::resources::slots;
 
 use super::event::{Event, EventSink, events};
 use super::plan::Branch;
-use super::report::{self, Libtest};
+use super::report::Libtest;
 use super::run::{self, Options};
 use super::settings::Settings;
 use super::{plain_test, termination};
@@ -43,7 +43,6 @@ pub(crate) fn run(
 
 /// Installs the handlers of panics, signals and the exit.
 pub(crate) fn watch() {
-    report::guard_exits();
     #[cfg(feature = "harness")]
     super::quit::watch();
     plain_test::watch();

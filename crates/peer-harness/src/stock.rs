@@ -2,12 +2,11 @@
 //! which here contains only that test.
 
 use std::panic::resume_unwind;
-use std::sync::{LazyLock, OnceLock};
+use std::sync::{LazyLock, Once};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::{name, threads};
+use peer_base::util::name;
 use peer_report::verdict::{ShouldPanic, SkippedBy, TestVerdict};
-use peer_runtime::os;
 
 use super::declare::{self, Repeat, TESTS, Test};
 use super::event::{Event, EventSink, Summary};
@@ -19,9 +18,6 @@ use super::{ending, plain_test, runner, termination};
 
 /// One error message for each mistake in this executable's declarations.
 static PROBLEMS: LazyLock<Vec<String>> = LazyLock::new(|| plan::problems(&Branch::suite(&declare::tests())));
-
-/// The id of the process whose groups close at its exit. A forked child has another id.
-static WITH_GROUPS: OnceLock<u32> = OnceLock::new();
 
 /// Runs a `#[peer_test]` under libtest. The `#[test]` function that the macro generates calls it.
 ///
@@ -39,26 +35,19 @@ pub fn run_test(module: &str, name: &str) {
     let plan = Branch::suite(&[test]);
     let lasts = !runner::is_process_per_test() && plan.any(&|branch| branch.owner().is_some());
     if lasts {
-        WITH_GROUPS.get_or_init(|| {
-            os::at_exit(on_exit);
+        static WATCHED: Once = Once::new();
+        WATCHED.call_once(|| {
+            ending::close_groups_with(|| close_groups(Due::All));
             termination::before_death(|| close_groups(Due::All));
-            std::process::id()
         });
     }
     let mut reporter = Libtest::new(runner::is_nextest(), Destination::Captured);
     let deciding =
         check(&plan).and_then(|()| single::run(&plan, lasts.then(report::live_sink).cloned(), &mut reporter));
     if lasts {
-        close_groups(Due::Finished { runs_ignored: Libtest::runs_ignored() });
+        close_groups(Due::Finished);
     }
     end(test, deciding);
-}
-
-extern "C" fn on_exit() {
-    if WITH_GROUPS.get() == Some(&std::process::id()) {
-        // The exiting thread has already lost its thread-locals.
-        threads::run_apart("peer-exit", || close_groups(Due::All));
-    }
 }
 
 /// Runs the end hooks of groups. Their failures belong to no test, so they fail the run.

@@ -39,6 +39,9 @@ pub trait Extension: Sync {
     /// Runs before `main` in a process that does not become a node.
     fn before_main_of_origin(&self, _start: &Start, _args: &[OsString], _has_tests: bool) {}
 
+    /// Runs before a node sends its last message to its origin.
+    fn before_halt(&self) {}
+
     /// Returns the mailboxes of the calling thread's scope, or `None` to use the mailboxes of the process.
     fn mailboxes(&self) -> Option<Arc<Mailboxes>> {
         None

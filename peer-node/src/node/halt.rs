@@ -90,6 +90,7 @@ pub(super) fn has_main() {
 pub fn halt(status: i32) -> ! {
     os::expect_exit();
     if let Some(node) = runtime::get() {
+        super::extension::get().before_halt();
         if let Some(erlang) = &node.erlang {
             erlang.print(&node.out);
         }

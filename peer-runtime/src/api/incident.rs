@@ -9,10 +9,11 @@ use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::leak::Leak;
+use serde::{Deserialize, Serialize};
 
 use crate::api::options::Crashes;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{self, Concern, Context, End, Facts, Judgement, Printed};
+use crate::api::verdict::{self, Concern, Context, DecidedBy, End, Facts, Judgement, Printed};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::Caveat;
 use crate::diag::foreign::crashes::{Kind, Report};
@@ -28,8 +29,35 @@ pub enum Incident {
         reason: Reason,
         crashes: Option<Crashes>,
     },
+    /// A peer of the node `node` crashed. The time `started` tells the processes of that node apart.
+    Inner {
+        node: Arc<str>,
+        started: Instant,
+        crash: InnerCrash,
+        crashes: Option<Crashes>,
+    },
     Leak(Leak),
     Caveat(Caveat),
+}
+
+/// The unnoticed crash of a peer that a node has started, as that node reports it to its origin.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct InnerCrash {
+    pub(crate) text: String,
+    pub(crate) location: Option<Location>,
+}
+
+impl InnerCrash {
+    /// The mailbox to which a node sends the whole list, whenever that changes.
+    pub(crate) const MAILBOX: &str = "peer:inner-crashes";
+}
+
+/// Which steps of the end of its scope came before an incident, and may have caused it.
+#[derive(Clone, Copy)]
+pub(super) struct Follows {
+    pub(super) scope_end: bool,
+    pub(super) teardown: bool,
+    pub(super) broken_wait: bool,
 }
 
 /// The report of a panic, an exception or a crash in the output of a peer.
@@ -58,13 +86,14 @@ impl PrintedCrash {
         self.report.lock().clone()
     }
 
-    fn facts(&self, is_late: bool) -> Option<Printed> {
+    fn facts(&self, follows: Follows) -> Option<Printed> {
         let kind = self.report.lock().as_ref().filter(|report| !report.is_follow_up())?.kind;
         Some(Printed {
             kind: Warning::of_report(kind),
             is_received: self.is_received.load(Ordering::Acquire),
             is_fatal: self.is_fatal.load(Ordering::Acquire),
-            follows_broken_barrier: is_late,
+            follows_broken_barrier: follows.scope_end,
+            may_follow_broken_barrier: follows.broken_wait,
             is_rust_panic: kind == Kind::Panic,
             crashes: self.crashes,
         })
@@ -72,22 +101,18 @@ impl PrintedCrash {
 }
 
 impl Incident {
-    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none. `is_late` says whether the end
-    /// of the scope may have caused the incident, and `follows_teardown` says the same about the test's guards.
-    pub(super) fn verdict(
-        &self,
-        (is_late, follows_teardown): (bool, bool),
-        context: Context,
-        policy: Policy,
-    ) -> Judgement {
+    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
+    pub(super) fn verdict(&self, follows: Follows, context: Context, policy: Policy) -> Judgement {
         let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
         let facts = match self {
             Self::Exit(exit) => {
-                return exit
-                    .with_facts(Instant::now(), is_late, |end| judge(Facts::End(End { follows_teardown, ..end })));
+                return exit.with_facts(Instant::now(), follows.scope_end, |end| {
+                    judge(Facts::End(End { follows_teardown: follows.teardown, ..end }))
+                });
             }
-            Self::Printed(printed) => printed.facts(is_late).map(Facts::Printed),
+            Self::Printed(printed) => printed.facts(follows).map(Facts::Printed),
             Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
+            Self::Inner { crashes, .. } => Some(Facts::Inner { crashes: *crashes }),
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
             Self::Caveat(caveat) => {
                 caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
@@ -96,17 +121,13 @@ impl Incident {
         facts.map_or(Judgement::Asked, judge)
     }
 
-    /// Whether this is a printed report whose message contains `text`.
-    pub(super) fn quotes(&self, text: &str) -> bool {
-        matches!(self, Self::Printed(printed) if printed.report().is_some_and(|it| it.message.contains(text)))
-    }
-
     /// The name of the peer, unless the incident is about a check of the test.
     pub fn node(&self) -> Option<&str> {
         match self {
             Self::Exit(exit) => Some(&exit.node),
             Self::Printed(printed) => Some(&printed.node),
             Self::Child { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
+            Self::Inner { node, .. } => Some(node),
             Self::Caveat(caveat) => caveat.doubt().crashed_node(),
         }
     }
@@ -119,8 +140,7 @@ pub struct Judged {
     pub verdict: Judgement,
     /// Whether it happened in a check of an exploration.
     pub(crate) is_in_check: bool,
-    /// The strict test during which it happened, if the peer belongs to a group of that test.
-    pub(crate) strict_test: Option<Arc<str>>,
+    pub(crate) decided_by: Option<DecidedBy>,
     pub dropped: Option<Dropped>,
 }
 
@@ -151,6 +171,7 @@ impl Judged {
         match &self.incident {
             Incident::Exit(exit) => exit.location().cloned(),
             Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
+            Incident::Inner { crash, .. } => crash.location.clone(),
             _ => None,
         }
     }
@@ -179,8 +200,10 @@ impl fmt::Display for Judged {
         if self.is_in_check {
             f.write_str("in a check of the exploration, ")?;
         }
-        if let Some(test) = &self.strict_test {
-            write!(f, "during the strict test `{test}`, ")?;
+        match &self.decided_by {
+            Some(DecidedBy::Strict(test)) => write!(f, "during the strict test `{test}`, ")?,
+            Some(DecidedBy::Excusing(test)) => write!(f, "excused by `{test}` while other tests shared the server: ")?,
+            None => {}
         }
         match &self.incident {
             Incident::Exit(exit) => exit.fmt(f)?,
@@ -188,6 +211,7 @@ impl fmt::Display for Judged {
                 printed.report().iter().try_for_each(|it| write!(f, "`{}` {it}", printed.node))?
             }
             Incident::Child { node, name, reason, .. } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
+            Incident::Inner { node, crash, .. } => write!(f, "among the peers of `{node}`, {}", crash.text)?,
             Incident::Leak(leak) => leak.fmt(f)?,
             Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
         }
@@ -202,6 +226,7 @@ impl fmt::Display for Judged {
             Some(Concern::Unlinked) => "; it is not linked to a test",
             Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",
             Some(Concern::NotAsRequested) => "; the test tried to end it in another way",
+            Some(Concern::AfterBrokenBarrier) => "; its test had ended while it waited at a barrier",
             Some(Concern::UnusualStop | Concern::Tolerated | Concern::Other(_)) | None => "",
         })
     }

@@ -12,11 +12,13 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
+pub(crate) use self::scope_end::Handover;
 use self::scope_end::ScopeEnd;
-use crate::api::incident::{Incident, Judged, PrintedCrash};
+use crate::api::incident::{Follows, Incident, InnerCrash, Judged, PrintedCrash};
+use crate::api::options::Crashes;
 use crate::api::teardown::ServerDrop;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{self, Bond, Concern, Context, Facts, Judgement};
+use crate::api::verdict::{self, Bond, Concern, Context, Facts, Judgement, User};
 use crate::api::warning::{Policy, Warning};
 use crate::diag::caveat::{Caveat, Doubt};
 
@@ -41,17 +43,17 @@ struct List {
     end: ScopeEnd,
     /// The node and the source location of each panic that the test received before its report arrived.
     early_receipts: VecDeque<(String, String)>,
-    /// The first line of the error of each failed start, newest first. It names the peer and the reason.
+    /// The peers whose last start has failed, newest first.
     failed_starts: VecDeque<String>,
 }
 
 struct Entry {
     incident: Incident,
     added: Instant,
-    /// The policies of the tests that shared the peer at that time.
-    policy: Policy,
-    /// The first of those tests that was strict.
-    strict_test: Option<Arc<str>>,
+    /// The tests that could use the peer at that time. Each is added when it ends.
+    users: Vec<User>,
+    /// Whether this is the first report of its node since the end of the scope failed a wait of that node.
+    follows_wait: bool,
     /// For a warning of one check of an exploration, what that check has found.
     in_check: Option<Concern>,
     /// Whether the end of a scope has dealt with it.
@@ -74,10 +76,9 @@ impl Incidents {
         list.policy = list.policy.and(policy);
     }
 
-    /// Records that the owner of the scope has ended. Only `policy` applies to later incidents, because it is chance which
-    /// test starts a peer that all tests share.
-    pub(crate) fn hand_over(&self, policy: Policy) {
-        self.list.lock().end.afterwards.get_or_insert((Instant::now(), policy));
+    /// Records that the owner of the scope has ended.
+    pub(crate) fn hand_over(&self, handover: Handover) {
+        self.list.lock().end.handover.get_or_insert(handover);
     }
 
     /// Records that the stop at the exit of the executable begins. It happens during no test, so only the owner of the
@@ -96,6 +97,23 @@ impl Incidents {
         self.insert(warning.incident, concern);
     }
 
+    /// Records which crashes the process of `node` that `started` then has not noticed so far, and withdraws the others.
+    pub(crate) fn set_inner(
+        &self,
+        node: &Arc<str>,
+        started: Instant,
+        crashes: Option<Crashes>,
+        mut all: Vec<InnerCrash>,
+    ) {
+        self.list.lock().entries.retain(|entry| match &entry.incident {
+            Incident::Inner { node: of, started: then, crash, .. } if (of, *then) == (node, started) => {
+                all.iter().position(|it| it == crash).map(|at| all.remove(at)).is_some()
+            }
+            _ => true,
+        });
+        all.into_iter().for_each(|crash| self.add(Incident::Inner { node: Arc::clone(node), started, crash, crashes }));
+    }
+
     fn insert(&self, incident: Incident, in_check: Option<Concern>) {
         let mut list = self.list.lock();
         if let Incident::Printed(printed) = &incident
@@ -107,8 +125,15 @@ impl Incidents {
         if list.entries.len() >= list.limit {
             list.shrink();
         }
-        let (added, policy) = (Instant::now(), Policy::default());
-        list.entries.push(Entry { incident, added, policy, strict_test: None, in_check, is_settled: false });
+        let follows_wait = matches!(&incident, Incident::Printed(printed) if list.end.take_broken_wait(&printed.node));
+        list.entries.push(Entry {
+            incident,
+            added: Instant::now(),
+            users: Vec::new(),
+            follows_wait,
+            in_check,
+            is_settled: false,
+        });
         drop(list);
         self.notify();
     }
@@ -143,16 +168,21 @@ impl Incidents {
 
     /// Records the error of a start or a restart, if its peer failed to boot.
     pub(crate) fn start_failed(&self, error: &Error) {
-        if error.is_boot_failed() {
-            let (text, mut list) = (error.to_string(), self.list.lock());
-            list.failed_starts.push_front(text.lines().take(1).collect());
+        if let Some(node) = error.node().filter(|_| error.is_boot_failed()) {
+            let mut list = self.list.lock();
+            list.failed_starts.push_front(node.split('@').take(1).collect());
             list.failed_starts.truncate(KEPT);
         }
     }
 
-    /// Whether a failure `message` quotes the error of a failed start, as that of `expect` does.
-    pub fn is_failed_start(&self, message: &str) -> bool {
-        self.list.lock().failed_starts.iter().any(|error| message.contains(error))
+    /// Records that another start of `node` has begun.
+    pub(crate) fn start_began(&self, node: &str) {
+        self.list.lock().failed_starts.retain(|failed| failed != node);
+    }
+
+    /// The names of the peers whose last start has failed.
+    pub fn failed_starts(&self) -> VecDeque<String> {
+        self.list.lock().failed_starts.clone()
     }
 
     pub fn has_stopped_before(&self, time: Instant) -> bool {
@@ -181,9 +211,13 @@ impl Incidents {
         end.teardowns.extend(teardown.map(|first| (first, Instant::now())));
     }
 
-    /// Records that the init hook of a group has passed.
+    /// Records that tests may use all peers of the scope from now on, as after the init hook of a group.
     pub(crate) fn opened(&self) {
-        self.list.lock().end.is_of_group = true;
+        self.list.lock().end.is_open = true;
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.list.lock().end.is_open
     }
 
     /// Records that `node` outlives the scope, so that no teardown excuses its crash.
@@ -191,9 +225,9 @@ impl Incidents {
         self.list.lock().end.teardowns.iter_mut().for_each(|(first, _)| first.exempt.push(Arc::clone(node)));
     }
 
-    /// Records that the end of the scope fails a wait of `node` at a barrier, with an error that contains `text`.
-    pub(crate) fn break_wait(&self, node: &str, text: String) {
-        self.list.lock().end.break_wait(node, text);
+    /// Records that the end of the scope fails a wait of `node` at a barrier.
+    pub(crate) fn break_wait(&self, node: &str) {
+        self.list.lock().end.break_wait(node);
     }
 
     /// Whether `exit` takes the scope down at once.
@@ -201,14 +235,10 @@ impl Incidents {
         self.list.lock().is_fatal(exit)
     }
 
-    /// Applies `policy` also to the incidents since `since`. It is that of `test`, which has shared the scope's peers.
-    pub(crate) fn share(&self, test: &str, since: Instant, policy: Policy) {
-        let mut list = self.list.lock();
-        for entry in list.entries.iter_mut().rev().take_while(|entry| entry.added >= since) {
-            entry.policy = entry.policy.and(policy);
-            if policy.is_strict {
-                entry.strict_test.get_or_insert_with(|| test.into());
-            }
+    /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its users so far.
+    pub(crate) fn share(&self, since: Instant, user: impl Fn(Option<&str>, &[User]) -> Option<User>) {
+        for entry in self.list.lock().entries.iter_mut().rev().take_while(|entry| entry.added >= since) {
+            entry.users.extend(user(entry.incident.node(), &entry.users));
         }
     }
 
@@ -221,11 +251,12 @@ impl Incidents {
 
     /// Returns the incidents that are not silent and that no earlier call has returned, except those for which `waits`
     /// is true. It omits the exits that have taken the scope down, which are reported at once.
-    pub fn settle(&self, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
+    pub fn settle(&self, context: Context, waits: impl Fn(&Judged) -> bool) -> Vec<Judged> {
         let (mut list, mut all) = (self.list.lock(), Vec::new());
         for at in 0..list.entries.len() {
-            let judged = list.open(&list.entries[at]);
-            if !judged.as_ref().is_some_and(&waits) {
+            let judged = list.open(&list.entries[at], context);
+            // A user that is still running may not expect what the earlier users have excused.
+            if judged.as_ref().map_or(list.users(&list.entries[at]).is_empty(), |judged| !waits(judged)) {
                 list.entries[at].is_settled = true;
                 all.extend(judged);
             }
@@ -236,7 +267,7 @@ impl Incidents {
     /// Returns what [`settle`](Self::settle) would return now.
     pub fn unsettled(&self) -> Vec<Judged> {
         let list = self.list.lock();
-        list.entries.iter().filter_map(|entry| list.open(entry)).collect()
+        list.entries.iter().filter_map(|entry| list.open(entry, Context::Test)).collect()
     }
 
     /// Whether the scope would fail if it ended now.
@@ -278,41 +309,50 @@ impl List {
         exit.with_facts(Instant::now(), self.end.explains_exit(exit), |end| end.takes_scope_down())
     }
 
+    /// Other tests have no say about the private peers of a test.
+    fn users<'a>(&self, entry: &'a Entry) -> &'a [User] {
+        if self.end.is_shared(entry.incident.node(), entry.added) { &entry.users } else { &[] }
+    }
+
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
-        let policy = self.end.policy_at(entry.added, self.policy).and(entry.policy).and(policy);
-        let verdict = match entry.in_check {
-            Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
-            None => {
-                let ends =
-                    (self.end.explains(&entry.incident, entry.added), self.end.follows_teardown(&entry.incident));
-                entry.incident.verdict(ends, context, policy)
-            }
+        let Entry { incident, added, .. } = entry;
+        let follows = Follows {
+            scope_end: self.end.explains(incident, *added),
+            teardown: self.end.follows_teardown(incident),
+            broken_wait: entry.follows_wait,
         };
+        let judge = |policy| match entry.in_check {
+            Some(concern) => verdict::judge(Facts::Other(concern), context, policy),
+            None => incident.verdict(follows, context, policy),
+        };
+        let owner = self.end.policy(incident.node(), *added, self.policy).and(policy);
+        let (verdict, decided_by) = verdict::of_users(judge, owner, self.users(entry));
         (verdict != Judgement::Asked).then(|| Judged {
             incident: entry.incident.clone(),
             verdict,
             is_in_check: entry.in_check.is_some(),
-            strict_test: entry.strict_test.clone(),
+            decided_by,
             dropped: self.end.dropped_before(&entry.incident),
         })
     }
 
-    fn open(&self, entry: &Entry) -> Option<Judged> {
+    fn open(&self, entry: &Entry, context: Context) -> Option<Judged> {
         let is_reported = entry.is_settled || matches!(&entry.incident, Incident::Exit(exit) if self.is_fatal(exit));
-        if is_reported { None } else { self.judged(entry, Context::Test, Policy::default()) }
+        if is_reported { None } else { self.judged(entry, context, Policy::default()) }
     }
 
     /// Removes the silent entries that cannot explain a failure, and the middle of each long series of warnings.
     fn shrink(&mut self) {
         let (now, mut counts, mut seen) = (Instant::now(), HashMap::new(), HashMap::new());
-        let kinds: Vec<_> = self.entries.iter().map(|entry| self.open(entry).map(|it| it.kind())).collect();
+        let kinds: Vec<_> =
+            self.entries.iter().map(|entry| self.open(entry, Context::Test).map(|it| it.kind())).collect();
         kinds.iter().for_each(|kind| *counts.entry(*kind).or_insert(0) += 1);
         let mut kinds = kinds.into_iter();
         self.entries.retain(|entry| {
             let kind = kinds.next().flatten();
             let number = *seen.entry(kind).and_modify(|seen| *seen += 1).or_insert(1);
             match (&entry.incident, kind) {
-                // The test may yet excuse or withdraw the others, and then this one alone would decide.
+                // A test can excuse each of these separately, so any one of them may decide its verdict.
                 (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
                 (Incident::Printed(_), _) | (_, Some(_)) => number <= KEPT || number + KEPT > counts[&kind],
                 (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),

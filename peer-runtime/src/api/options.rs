@@ -114,6 +114,8 @@ pub struct StartOptions {
     pub files: Vec<PathBuf>,
     pub(crate) wait_boot: WaitBoot,
     pub(crate) shutdown: Shutdown,
+    /// Whether the user has chosen `shutdown`, even if it has the default value.
+    pub(crate) has_shutdown: bool,
     pub(crate) detached: Option<bool>,
     pub(crate) post_process_args: Option<PostProcess>,
     pub(crate) input: Input,
@@ -504,7 +506,7 @@ impl StartOptions {
 
     /// Sets how [`stop`](crate::Peer::stop) stops the peer. Default: [`Shutdown::Halt`]. OTP's `shutdown`.
     pub fn shutdown(mut self, shutdown: Shutdown) -> Self {
-        self.shutdown = shutdown;
+        (self.shutdown, self.has_shutdown) = (shutdown, true);
         self
     }
 

@@ -39,6 +39,8 @@ pub enum PeerEvent<'a> {
     /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
     /// The warning is printed even if the test passes.
     Caveat(Caveat),
+    /// The end of the peer has been observed, or the peer has reported on the crashes of its own peers.
+    VerdictMayChange,
     /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
     /// a result, the receiver of this event records that error in `observations`.
     Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },

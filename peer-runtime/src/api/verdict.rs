@@ -1,10 +1,12 @@
 //! Decides how an incident affects the result of its test.
 //!
-//! `judge` is the only place that decides this, and it reads only recorded facts. An incident is silent only if a rule
+//! This module has every rule that decides this, and it reads only recorded facts. An incident is silent only if a rule
 //! here says that the test has asked for it. The book has the same rules as tables, in `docs/src/crashes.md`.
 //!
 //! The facts are how the process ended, the test's requests and observations, how the peer is linked, and the policy.
 //! The nemesis and an exploration use the same function, each with its own `Context`.
+
+use std::sync::Arc;
 
 use peer_base::diag::reason::Reason;
 
@@ -21,6 +23,10 @@ pub(crate) enum Facts<'a> {
     Printed(Printed),
     /// A descendant of a peer crashed. `crashes` is the peer's own option.
     Child {
+        crashes: Option<Crashes>,
+    },
+    /// A peer that a node had started crashed, and that node did not notice. `crashes` is the option of that node.
+    Inner {
         crashes: Option<Crashes>,
     },
     /// Any other incident, which is a warning.
@@ -71,8 +77,10 @@ pub(crate) struct Printed {
     pub(crate) is_received: bool,
     /// Whether the process died of it. That end is an incident of its own.
     pub(crate) is_fatal: bool,
-    /// Whether the end of the scope had failed a wait of this node at a barrier.
+    /// Whether the scope was ending, and had failed a wait of this node at a barrier.
     pub(crate) follows_broken_barrier: bool,
+    /// Whether this is the first report since such a wait, even if the scope had ended long before.
+    pub(crate) may_follow_broken_barrier: bool,
     /// Whether a Rust panic is what the process printed.
     pub(crate) is_rust_panic: bool,
     /// The peer's own option `crashes`.
@@ -83,6 +91,8 @@ pub(crate) struct Printed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Context {
     Test,
+    /// A test that has skipped, or a run that has failed. Its checks may have been cut short.
+    Unfinished,
     /// A nemesis that has the peer among its nodes.
     Nemesis,
     /// The check of a crash state, in an exploration.
@@ -103,7 +113,7 @@ pub enum Judgement {
 pub enum Concern {
     UnreadExit,
     UnusualStop,
-    /// All peers stop together at the end of a scope, so one may fail just because another one has gone.
+    /// All peers stop at the end of a scope, so one may fail just because another one has gone.
     InFinalStop,
     /// Guards end their servers one after the other, so one may fail just because another one has gone.
     InTeardown,
@@ -114,6 +124,8 @@ pub enum Concern {
     NotAsRequested,
     /// The option `crashes` or `peer_down` keeps the crash from failing the test.
     Tolerated,
+    /// The panic may be about a wait that the end of an earlier test has failed. It does not fail a strict test.
+    AfterBrokenBarrier,
     Other(Warning),
 }
 
@@ -125,14 +137,71 @@ impl Concern {
             Self::InFirstBoot | Self::Unlinked | Self::SeenOnlyAsError | Self::NotAsRequested | Self::Tolerated => {
                 Warning::Crash
             }
+            Self::AfterBrokenBarrier => Warning::Panic,
             Self::Other(kind) => kind,
         }
     }
 }
 
+/// A test that could use a peer which it does not own, at the time of an incident.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct User {
+    /// It may be empty if the policy is the default.
+    pub(crate) test: Arc<str>,
+    pub(crate) policy: Policy,
+}
+
+/// The user that has decided the verdict on an incident of a shared peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum DecidedBy {
+    Strict(Arc<str>),
+    /// This test expects the warning, but other users do not.
+    Excusing(Arc<str>),
+}
+
+/// Whether the end of a process must be recorded and judged.
+pub(crate) fn is_incident(ending: &Ending) -> bool {
+    ending.cause() != Cause::Requested
+}
+
+/// Combines the verdicts of all `users` on one incident. Nothing shows which of them has caused it, so it is silent only
+/// if the `owner` or every user expects it.
+pub(crate) fn of_users(
+    judge: impl Fn(Policy) -> Judgement,
+    owner: Policy,
+    users: &[User],
+) -> (Judgement, Option<DecidedBy>) {
+    let verdicts: Vec<_> = users.iter().map(|user| (judge(owner.and(user.policy)), user)).collect();
+    let excusing = verdicts.iter().find(|(verdict, _)| *verdict == Judgement::Asked);
+    let failing = verdicts.iter().find(|(verdict, _)| matches!(verdict, Judgement::Fails(_)));
+    let worst = failing.or_else(|| verdicts.iter().find(|(verdict, _)| *verdict != Judgement::Asked));
+    match (worst, excusing) {
+        (None, None) => (judge(owner), None),
+        (None, Some(_)) => (Judgement::Asked, None),
+        (Some((Judgement::Warns(concern) | Judgement::Fails(Some(concern)), _)), Some((_, user))) => {
+            (Judgement::Warns(*concern), Some(DecidedBy::Excusing(Arc::clone(&user.test))))
+        }
+        (Some((verdict @ Judgement::Fails(Some(_)), user)), None) if user.policy.is_strict => {
+            (*verdict, Some(DecidedBy::Strict(Arc::clone(&user.test))))
+        }
+        (Some((verdict, _)), _) => (*verdict, None),
+    }
+}
+
 pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judgement {
     let verdict = match facts {
-        Facts::End(end) => of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes)),
+        Facts::End(end) => {
+            // A teardown is guessed from symbols and pauses, on which no strict verdict may depend.
+            let end = End { follows_teardown: end.follows_teardown && !policy.is_strict, ..end };
+            of_end(end, context, end.peer.crashes.unwrap_or(policy.crashes))
+        }
+        // The node may be about to read the crash, so only the end of the test decides.
+        Facts::Inner { .. } if context == Context::Nemesis => Judgement::Asked,
+        Facts::Inner { crashes } => match crashes.unwrap_or(policy.crashes) {
+            Crashes::Fail => FAILS,
+            Crashes::Report => Judgement::Warns(Concern::Tolerated),
+            Crashes::Ignore => Judgement::Asked,
+        },
         Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
         Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Judgement::Asked,
         Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
@@ -141,8 +210,8 @@ pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judge
     let Judgement::Warns(concern) = verdict else { return verdict };
     match concern.kind() {
         Warning::Leak if policy.forbids_leaks => Judgement::Fails(Some(concern)),
-        kind if policy.allows(kind) => Judgement::Asked,
-        _ if policy.is_strict => Judgement::Fails(Some(concern)),
+        kind if policy.allows(kind) || context == Context::Unfinished && kind.is_about_pass() => Judgement::Asked,
+        _ if policy.is_strict && concern != Concern::AfterBrokenBarrier => Judgement::Fails(Some(concern)),
         _ => verdict,
     }
 }
@@ -180,6 +249,9 @@ fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement
         _ if printed.is_rust_panic && printed.follows_broken_barrier => Judgement::Asked,
         _ if context == Context::Recovery && printed.is_rust_panic => FAILS,
         _ if printed.is_received || printed.is_fatal || crashes == Crashes::Ignore => Judgement::Asked,
+        _ if printed.is_rust_panic && printed.may_follow_broken_barrier => {
+            Judgement::Warns(Concern::AfterBrokenBarrier)
+        }
         kind => Judgement::Warns(Concern::Other(kind)),
     }
 }
@@ -209,7 +281,7 @@ impl End<'_> {
             Cause::Finished => Judgement::Warns(Concern::UnreadExit),
             Cause::UnusualStop => Judgement::Warns(Concern::UnusualStop),
             _ if self.may_follow_final_stop() => Judgement::Warns(Concern::InFinalStop),
-            _ if self.follows_teardown && !exit.is_trap() => Judgement::Warns(Concern::InTeardown),
+            _ if self.follows_teardown && !exit.shows_crash_signal() => Judgement::Warns(Concern::InTeardown),
             _ if self.is_result() => Judgement::Warns(Concern::UnreadExit),
             _ if bond == Bond::Unlinked => Judgement::Warns(Concern::Unlinked),
             Cause::Crash | Cause::FailedStop => FAILS,

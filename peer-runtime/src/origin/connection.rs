@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::{buffers, io_thread};
+use peer_node::api::codec;
 use peer_node::api::mailbox::Message;
 use peer_node::protocol::link::reader::{Read, Reader};
 use peer_node::protocol::wire::frame::{Item, Stream};
@@ -20,6 +21,7 @@ use super::incarnation::Incarnation;
 use super::journal::Source;
 use super::pending_calls::CallAnswer;
 use super::{barrier, condition};
+use crate::api::incident::InnerCrash;
 use crate::api::owner::PeerEvent;
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::protocol::link::handshake::{self, Hello};
@@ -277,6 +279,11 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
         ToOrigin::Reply { seq } => answered(peer, seq, CallAnswer::Reply(buffers::copy(payload))),
         ToOrigin::Panic { seq, panic } => answered(peer, seq, CallAnswer::Panic(panic)),
         ToOrigin::Refused { seq, refusal, text } => answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned())),
+        ToOrigin::Message { to, .. } if to.name() == InnerCrash::MAILBOX => {
+            let (all, own) = (codec::from_postcard(payload).map_err(Reason::Protocol)?, &peer.identity);
+            peer.incidents().set_inner(&own.name, own.since, own.options.crashes, all);
+            peer.event(PeerEvent::VerdictMayChange);
+        }
         ToOrigin::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
             peer.event(PeerEvent::Message(message));

@@ -172,6 +172,7 @@ impl Control {
             // not show whether the node stopped gracefully.
             is_graceful: matches!(options.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
+            has_shutdown: options.has_shutdown,
             usual_stops: stopping::usual_exits(identity),
             exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },
             // An Erlang node exits slowly because it stops its applications first.
@@ -300,9 +301,6 @@ impl Control {
                 }
                 if let Some(disk) = &self.launch_spec.disk {
                     disk.before_stop(why == Reason::ScopeEnded);
-                }
-                if let Some(clock) = self.launch_spec.clock.as_ref().filter(|_| why == Reason::ScopeEnded) {
-                    clock.before_final_stop();
                 }
                 waits.step = Some(Box::pin(async move { Event::Asked(stopping::ask(&peer, &why).await) }));
             }

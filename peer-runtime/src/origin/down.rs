@@ -15,7 +15,7 @@ use crate::api::incident::Incident;
 use crate::api::options::{PeerDown, ReadyCondition, Shutdown};
 use crate::api::owner::PeerEvent;
 use crate::api::unexpected_exit::UnexpectedExit;
-use crate::api::verdict::{Bond, Traits};
+use crate::api::verdict::{self, Bond, Traits};
 use crate::diag::explanation::{self, Explanation};
 use crate::diag::state::PeerState;
 
@@ -46,7 +46,7 @@ pub(super) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
         let (node, reason) = (peer.identity.name.to_string(), Reason::Killed(child.signal));
         incidents.add(Incident::Child { node, name: child.name, reason, crashes: peer.identity.options.crashes });
     }
-    let exit = (ending.cause() != Cause::Requested).then(|| Arc::new(record(peer, ending, at, bond)));
+    let exit = verdict::is_incident(ending).then(|| Arc::new(record(peer, ending, at, bond)));
     if let Some(exit) = &exit {
         if ending.cause() != Cause::UnusualStop {
             peer.life.unexpected.get_or_init(|| Arc::clone(exit));

@@ -155,6 +155,14 @@ impl Handle {
         self.launch_spec().clock.is_some()
     }
 
+    /// Ends the faults of the disk, and stops counting the reads of the clock, because the test has ended.
+    pub(crate) fn before_final_stop(&self) {
+        if !self.current().life.is_down() {
+            self.launch_spec().disk.iter().for_each(|disk| disk.before_stop(true));
+            self.launch_spec().clock.iter().for_each(|clock| clock.before_final_stop());
+        }
+    }
+
     pub fn is_paused(&self) -> bool {
         let current = self.current();
         current.pause.is_paused() && !current.life.is_down()

@@ -72,6 +72,9 @@ impl Incarnation {
     pub(super) fn observe(&self, observation: Observation) {
         if observation != Observation::Error || self.life.is_down() && self.owner.errors_reach_test() {
             self.life.observations.add(observation);
+            if self.life.unexpected_exit().is_some() {
+                self.event(PeerEvent::VerdictMayChange);
+            }
         }
     }
 

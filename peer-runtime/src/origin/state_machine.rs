@@ -30,6 +30,8 @@ pub(super) struct Rules {
     pub(super) grace: Duration,
     /// Whether a stop requested by the test counts as failed unless the process exits successfully within `grace`.
     pub(super) is_graceful: bool,
+    /// Whether the test has chosen how the process stops.
+    pub(super) has_shutdown: bool,
     /// The exits of a healthy process after a stop, besides status 0 and SIGTERM.
     pub(super) usual_stops: Vec<Reason>,
     /// How long to wait, after the control connection is lost, for the exit status that explains the loss.
@@ -260,6 +262,10 @@ impl StateMachine {
             Phase::Stopping { is_first_wait: first @ true } => {
                 *first = false;
                 vec![Action::Wait(self.rules.grace.saturating_sub(FIRST_CHECK))]
+            }
+            // The test has asked only that nothing survives it, so this kill is a part of its request.
+            Phase::Stopping { .. } if is_final_stop && !self.rules.has_shutdown => {
+                self.enqueue(Request::Abandon(Reason::ScopeEnded))
             }
             Phase::Stopping { .. } => self.enqueue(Request::Escalate(Escalation::Overdue(self.rules.grace))),
             Phase::Disconnected { is_first_wait: first @ true } if is_ending || self.rules.is_exit_slow => {

@@ -1,18 +1,16 @@
-//! Finds functions of the running executable by their names, and lists the callers on the stack of a thread.
+//! Lists the callers on the stack of a thread, and reads their names and the constants of the running executable.
 
 use std::ffi::{c_int, c_void};
 
 #[cfg(target_os = "linux")]
 mod elf;
-#[cfg(any(target_os = "macos", test))]
-mod macho;
 #[cfg(target_os = "macos")]
 mod macos;
 
 #[cfg(target_os = "linux")]
-pub use elf::{Functions, name_contains};
+pub use elf::{has_constant, name_contains};
 #[cfg(target_os = "macos")]
-pub use macos::{Functions, name_contains};
+pub use macos::{has_constant, name_contains};
 
 // The stack unwinding functions. The standard library already links the library that provides them.
 unsafe extern "C" {
@@ -22,7 +20,7 @@ unsafe extern "C" {
 
 /// Whether the executable has the symbols of its private functions, which `strip = true` removes.
 pub fn has_symbols() -> bool {
-    Functions::named(&["2os9functions7callers"]).exist()
+    name_contains(&[callers as fn() -> Vec<usize> as usize], &["2os9functions7callers"])
 }
 
 /// The addresses of the functions on the stack of the calling thread, innermost first. Reads no debug information.
@@ -45,8 +43,7 @@ pub fn callers() -> Vec<usize> {
 mod tests {
     #[test]
     fn this_executable_has_symbols() {
-        // The call keeps the linker from removing the function that `has_symbols` looks for.
-        assert!(!super::callers().is_empty() && super::has_symbols());
+        assert!(super::has_symbols());
     }
 
     #[test]

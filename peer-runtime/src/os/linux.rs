@@ -3,7 +3,6 @@
 mod files;
 #[cfg(hosts)]
 mod libraries;
-mod libtest;
 mod limits;
 mod locks;
 mod machine;
@@ -18,7 +17,6 @@ pub(crate) use files::OPEN_TO_ENTER;
 pub use files::written_files;
 #[cfg(hosts)]
 pub(crate) use libraries::libraries;
-pub use libtest::{observe_tests, observes_errors};
 pub use limits::{read_limits, read_open_ports};
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;

@@ -2,7 +2,10 @@
 
 use std::sync::OnceLock;
 
-use peer_base::util::{name, setting};
+use peer_base::util::setting;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
 
 use crate::os::processes::{self, Seen};
 
@@ -20,7 +23,8 @@ static OWN: OnceLock<Run> = OnceLock::new();
 impl Run {
     /// Returns the run of nextest, or else the run of this executable.
     pub fn own() -> &'static Self {
-        OWN.get_or_init(|| Self::of_nextest().unwrap_or(Self { pid: std::process::id(), id: name::random_name(None) }))
+        let alone = || Self { pid: std::process::id(), id: format!("{:032x}", UnwrapErr(SysRng).random::<u128>()) };
+        OWN.get_or_init(|| Self::of_nextest().unwrap_or_else(alone))
     }
 
     /// Makes this process a part of `self`, which a test process has passed to it.
@@ -40,7 +44,7 @@ impl Run {
             std::iter::successors(Some(parent), |pid| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0));
         for pid in ancestors {
             match &*processes::name(pid) {
-                "cargo-nextest" => return Some(Self { pid, id }),
+                _ if is_nextest(pid) => return Some(Self { pid, id }),
                 // A test has started another run, which has inherited the variable.
                 "cargo" => return None,
                 _ => {}
@@ -48,4 +52,9 @@ impl Run {
         }
         None
     }
+}
+
+/// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo subcommand.
+pub fn is_nextest(pid: u32) -> bool {
+    processes::name(pid) == "cargo-nextest" || processes::arguments(pid).get(1).is_some_and(|it| it == b"nextest")
 }

@@ -30,9 +30,13 @@ pub struct Threads {
     pub created: fn() -> Option<Scope>,
     /// Returns a loan if the calling thread may be working for another test than its own.
     pub loan: fn() -> Option<Loan>,
+    /// Waits until libtest has captured the output of the peers of the calling thread's plain test.
+    pub flush: fn(),
 }
 
-static THREADS: OnceLock<Threads> = OnceLock::new();
+pub(super) static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
+
+pub(super) static THREADS: OnceLock<Threads> = OnceLock::new();
 
 /// Runs before `main`.
 pub(crate) fn find_tests_with(threads: Threads) {
@@ -41,7 +45,6 @@ pub(crate) fn find_tests_with(threads: Threads) {
 
 /// Returns the root scope, which lasts as long as this process. It owns everything that no other scope owns.
 pub fn root() -> &'static Scope {
-    static ROOT_SCOPE: OnceLock<Scope> = OnceLock::new();
     ROOT_SCOPE.get_or_init(Scope::of_program)
 }
 

@@ -13,7 +13,7 @@ use peer_node::diag::error::{Error, Operation};
 use super::barriers::Caller;
 use super::current;
 use super::handle::Scope;
-use super::{program, route};
+use super::{in_node, program, route};
 use crate::api::incident::Incident;
 use crate::api::incidents::Incidents;
 use crate::api::observation::{self, Observation};
@@ -54,7 +54,9 @@ impl PeerEvents for Scope {
             PeerEvent::Down { node, reason, output, observations } => {
                 self.0.teardown.peer_is_down(name, Instant::now());
                 self.barriers().node_is_down(name, node, reason, output, || observations.add(Observation::Error));
+                in_node::report(self);
             }
+            PeerEvent::VerdictMayChange => in_node::report(self),
         }
     }
 }
@@ -78,7 +80,7 @@ impl BarrierGate for Scope {
         let other = current::existing().filter(|other| other.id() != self.id());
         let caller = other.map(|other| Caller { label: format!("test `{}`", other.name()), scope: other.id() });
         if let (Who::Node(name), Some(_)) = (&who, self.0.ended.get()) {
-            self.incidents().break_wait(name, self.text_of_end());
+            self.incidents().break_wait(name);
         }
         self.barriers().arrive(who, caller, arrival, self.errors_reach_test());
     }
@@ -120,6 +122,7 @@ impl Adopter for Scope {
     fn before_end(&self, peer: &Arc<Incarnation>) {
         if self.is_test() && !self.has_ended() && (std::thread::panicking() || name_contains(&callers(), DROPS)) {
             self.guard_ends(peer);
+            current::THREADS.get().inspect(|threads| (threads.flush)());
         }
     }
 
@@ -127,6 +130,7 @@ impl Adopter for Scope {
         let peer = Peer::from_handle(Arc::clone(handle));
         self.0.peers.add(&peer, linked, || self.check(Operation::Start))?;
         route::add_peer(&peer);
+        self.incidents().start_began(&peer.current().identity.name);
         // The drops before a start were no teardown.
         self.0.teardown.take(Instant::now());
         if !linked || !self.is_test() {

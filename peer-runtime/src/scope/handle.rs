@@ -13,8 +13,8 @@ use super::console::Console;
 use super::console::Show;
 use super::lane::Lane;
 use super::peers::Peers;
-use super::program;
 use super::time_off::TimeOff;
+use super::{program, stop_order};
 use crate::api::incidents::Incidents;
 use crate::api::loan::Loans;
 use crate::api::observation::Consumers;
@@ -72,7 +72,9 @@ impl Scope {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
         let (console, resources) = (Console::of_program(), Resources::new(None));
-        Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new())
+        let scope = Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new());
+        scope.incidents().opened();
+        scope
     }
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
@@ -144,7 +146,8 @@ impl Scope {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
-        origin::start(options, Arc::new(self.clone()), linked)
+        let (start, peers) = (origin::start(options, Arc::new(self.clone()), linked), Arc::clone(&self.0.peers));
+        stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
     }
 
     /// Returns an error if the scope has ended, or if this process is a node that has not called `peer::node::enter`.

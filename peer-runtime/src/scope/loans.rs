@@ -35,6 +35,7 @@ impl Scope {
             return start;
         }
         self.0.loans.add(loan);
+        survivors::register(self);
         let peers = Arc::clone(&self.0.peers);
         Start::new(async move {
             let _starting = peers.starting();

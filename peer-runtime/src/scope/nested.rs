@@ -8,6 +8,7 @@ use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use super::conclusion::Occasion;
 use super::handle::Scope;
 use crate::origin::Adopter;
 use crate::resources;
@@ -35,7 +36,7 @@ impl Nested {
                 _ = released => {}
                 () = parent_ended => {}
             }
-            ending.end("its check ended").await;
+            Scope::end(&[&ending], Occasion::DuringTest { why: "its check ended" }).await;
             ending.forget_peers();
             let remove = move || resources::remove(&directory).and(resources::remove_short_links(&directory));
             // Whatever cannot be removed now is removed with the parent's directory.

@@ -7,6 +7,7 @@ use peer_base::util::{io_thread, sort};
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
+use super::stop_order::Span;
 use crate::api::loan::Loan;
 use crate::origin::{Incarnation, Peer, Snapshot};
 use crate::process::host::HostLease;
@@ -27,6 +28,7 @@ struct PeerEntry {
     is_linked: bool,
     /// Whether the peer keeps running after the scope ends.
     survives: bool,
+    first_start: Span,
 }
 
 impl PeerEntry {
@@ -95,8 +97,14 @@ impl Peers {
                 io_thread::spawn(lease.leave());
             }
         }
-        entries.push(PeerEntry { peer: peer.clone(), is_linked: linked, survives: !linked });
+        entries.push(PeerEntry { peer: peer.clone(), is_linked: linked, survives: !linked, first_start: None });
         Ok(())
+    }
+
+    pub(super) fn record_start(&self, peer: &Peer, span: Span) {
+        if let Some(entry) = self.entries.lock().iter_mut().rfind(|entry| entry.peer.handle.is(&peer.handle)) {
+            entry.first_start = span;
+        }
     }
 
     /// Returns a future that completes when the scope ends. If the scope has already ended and some peers have outlived
@@ -163,13 +171,18 @@ impl Peers {
         self.entries.lock().iter().map(PeerEntry::process).collect()
     }
 
-    /// Ends the scope by calling `close`. Returns the peers that end with the scope, and the peers that survive it.
-    pub(super) fn close(&self, close: impl FnOnce()) -> (Vec<Peer>, Vec<Peer>) {
-        let entries = self.entries.lock();
+    /// Ends the scope by calling `close`. No peer can be added meanwhile.
+    pub(super) fn close(&self, close: impl FnOnce()) {
+        let _entries = self.entries.lock();
         close();
         self.has_ended.send_replace(true);
-        let peers = |survives| entries.iter().filter(move |it| it.survives == survives).map(|it| it.peer.clone());
-        (peers(false).collect(), peers(true).collect())
+    }
+
+    /// Returns the peers that end with the scope, or all peers, each with its first start.
+    pub(super) fn with_starts(&self, with_survivors: bool) -> Vec<(Peer, Span)> {
+        let entries = self.entries.lock();
+        let ending = entries.iter().filter(|entry| with_survivors || !entry.survives);
+        ending.map(|entry| (entry.peer.clone(), entry.first_start.clone())).collect()
     }
 
     /// Drops the peers, except the survivors for which `keeps` returns true.

@@ -37,19 +37,6 @@ pub fn settle(scope: &Scope) {
     }
 }
 
-/// Reads the output that the peers of `scope` have printed so far.
-pub fn read_output(scope: &Scope) {
-    if !scope.0.peers.linked().is_empty() {
-        let (done, read) = mpsc::channel::<()>();
-        io_thread::spawn(async move {
-            io_thread::arrived().await;
-            drop(done);
-        });
-        // If the wait times out, the last lines are missing.
-        let _ = read.recv_timeout(READ);
-    }
-}
-
 /// Waits until the peers that have begun to exit are gone. Covers the linked peers of `scope` and of its groups,
 /// and the survivors of all scopes.
 pub fn settle_fully(scope: &Scope) {

@@ -26,7 +26,7 @@ pub(super) fn register(scope: &Scope) {
     }
 }
 
-fn scopes_of_survivors() -> Vec<Scope> {
+pub(super) fn scopes_of_survivors() -> Vec<Scope> {
     SCOPES.lock().clone()
 }
 

@@ -79,6 +79,12 @@ pub(super) fn create() -> io::Result<PathBuf> {
     }
 }
 
+/// Writes a file of this process that belongs to no bundle into the directory of the run.
+pub(crate) fn save(suffix: &str, text: &str) -> io::Result<PathBuf> {
+    let file = create()?.join(format!("{}-{}-{suffix}", name::of_program(&name::own_path()), std::process::id()));
+    fs::write(&file, text).map(|()| file)
+}
+
 /// The name of this executable, prefixed with its package name as in nextest. The prefix is needed because test targets
 /// in different packages often have the same name, such as `tests/it.rs`.
 pub(crate) fn executable() -> String {

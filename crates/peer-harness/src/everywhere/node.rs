@@ -114,7 +114,7 @@ async fn run(job: Job) -> Result<(), RankError> {
     let outcome = outcome.await.unwrap_or_else(|_| Err(failed("the thread of the test body has finished".to_owned())));
     if outcome.is_ok() {
         // Only a rank that passed ends its scope. A failed rank reports at once, and the origin then stops its node.
-        scope::root().end("the test body has finished").await;
+        scope::Scope::end(&[scope::root()], scope::Occasion::DuringTest { why: "the test body has finished" }).await;
     }
     outcome
 }

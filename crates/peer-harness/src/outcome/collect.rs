@@ -75,7 +75,7 @@ impl Failure<'_> {
             is_lost_connection: client_errors::is_lost_connection(text),
             is_explained: barrier.is_none() && error.is_some_and(|error| error.is_of_node)
                 || is_of_rank && !self.problem.is_timeout()
-                || self.scope.and_outer().any(|scope| scope.incidents().is_failed_start(text)),
+                || self.scope.and_outer().flat_map(|it| it.incidents().failed_starts()).any(|it| mentions(text, &it)),
             is_invalid_history: false,
             nodes: missing.unwrap_or_else(|| names.into_iter().map(|name| self.peers.id(name)).collect()),
         }

@@ -1,14 +1,12 @@
 //! Turns the judged incidents of a scope into a problem and the lines of warnings.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
 use peer_runtime::api::incident::{Dropped, Incident, Judged};
-use peer_runtime::api::unexpected_exit::UnexpectedExit;
-use peer_runtime::api::verdict::Judgement;
+use peer_runtime::api::verdict::{Context, Judgement};
 use peer_runtime::api::warning::Warning;
 use peer_runtime::diag::foreign::crashes::Kind;
 
@@ -21,6 +19,12 @@ pub(crate) enum Ended {
     Passed,
     Skipped,
     Failed,
+}
+
+impl Ended {
+    pub(crate) fn context(self) -> Context {
+        if self == Self::Skipped { Context::Unfinished } else { Context::Test }
+    }
 }
 
 /// What the incidents add to a result.
@@ -36,30 +40,21 @@ impl Consequences {
     pub(crate) fn of(mut incidents: Vec<Judged>, ended: Ended) -> Self {
         if ended == Ended::Failed {
             incidents.retain(is_missing_in_report);
-            return Self { problem: None, warnings: lines(&incidents) };
+            return Self { problem: None, warnings: lines(&incidents, true) };
         }
         let mut crashes: Vec<_> = incidents.extract_if(.., |it| it.verdict == Judgement::Fails(None)).collect();
-        incidents.retain(|it| match &it.incident {
-            Incident::Printed(printed) if printed.is_fatal.load(Ordering::Acquire) => crashes.is_empty(),
-            _ => ended == Ended::Passed && crashes.is_empty() || !it.kind().is_some_and(Warning::is_about_pass),
-        });
         let problem = if crashes.is_empty() {
             forbidden(incidents.extract_if(.., |it| it.fails()).collect())
         } else {
-            let exit =
-                |it: Judged| if let Incident::Exit(exit) = it.incident { Some((exit, it.dropped)) } else { None };
-            let mut exits: Vec<_> = crashes.drain(..).filter_map(exit).collect();
-            sort::by_key(&mut exits, |(exit, _)| exit.at);
-            let crash = |(exit, dropped): (Arc<UnexpectedExit>, Option<Dropped>)| Crash {
-                text: exit.to_string(),
-                location: exit.location().cloned(),
-                was_stopping: exit.was_stopping(),
-                has_hung: exit.has_hung(),
-                dropped: dropped.map(|dropped| dropped.to_string()),
-            };
-            Some(Problem::UnnoticedCrash(exits.into_iter().map(crash).collect()))
+            // The report of the crash has its fatal output, and there is no pass that could prove less.
+            incidents.retain(|it| match &it.incident {
+                Incident::Printed(printed) => !printed.is_fatal.load(Ordering::Acquire),
+                _ => !it.kind().is_some_and(Warning::is_about_pass),
+            });
+            sort::by_key(&mut crashes, |it| if let Incident::Exit(exit) = &it.incident { Some(exit.at) } else { None });
+            Some(Problem::UnnoticedCrash(crashes.iter().map(crash).collect()))
         };
-        Self { problem, warnings: lines(&incidents) }
+        Self { problem, warnings: lines(&incidents, true) }
     }
 
     /// Returns the lines for what the peers of a group did during one of its tests. The group answers for these.
@@ -68,7 +63,18 @@ impl Consequences {
             Ended::Failed => is_missing_in_report(it),
             Ended::Passed | Ended::Skipped => it.kind().is_some_and(|kind| !kind.is_about_pass()),
         });
-        lines(&incidents)
+        lines(&incidents, true)
+    }
+}
+
+fn crash(judged: &Judged) -> Crash {
+    let exit = if let Incident::Exit(exit) = &judged.incident { Some(exit) } else { None };
+    Crash {
+        text: exit.map_or_else(|| judged.to_string(), ToString::to_string),
+        location: judged.location(),
+        was_stopping: exit.is_some_and(|exit| exit.was_stopping()),
+        has_hung: exit.is_some_and(|exit| exit.has_hung()),
+        dropped: judged.dropped.as_ref().map(ToString::to_string),
     }
 }
 
@@ -81,7 +87,7 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
         [] => None,
         [Warning::Leak] => Some(Problem::Leaked(warnings.iter().filter_map(leak).collect())),
         _ => Some(Problem::Warned {
-            lines: lines(&warnings),
+            lines: lines(&warnings, false),
             hint: Warning::hint(&kinds),
             locations: warnings.iter().filter_map(Judged::location).collect(),
         }),
@@ -94,13 +100,15 @@ fn is_missing_in_report(judged: &Judged) -> bool {
         Incident::Printed(printed) => {
             !printed.is_fatal.load(Ordering::Acquire) && printed.report().is_some_and(|it| it.kind != Kind::Panic)
         }
+        Incident::Inner { .. } => true,
         _ if matches!(judged.dropped, Some(Dropped::Server(_))) => true,
         _ => matches!(judged.kind(), Some(Warning::Child | Warning::Inspection | Warning::Answer | Warning::Outdated)),
     }
 }
 
-/// Returns a line for each distinct incident, up to a limit for each kind.
-fn lines(incidents: &[Judged]) -> Vec<String> {
+/// Returns a line for each distinct incident, up to a limit for each kind. The lines that fail a strict test are not
+/// `labelled` as warnings.
+fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
     // Repetitions of a printed report may differ in a port or an id. Their line has their number.
     let key = |it: &Judged| match &it.incident {
         Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
@@ -111,7 +119,8 @@ fn lines(incidents: &[Judged]) -> Vec<String> {
     keys.iter().flatten().for_each(|key| *repetitions.entry(key.clone()).or_insert(0) += 1);
     let (mut seen, mut counts, mut lines) = (HashSet::new(), HashMap::new(), Vec::new());
     for (incident, key) in incidents.iter().zip(keys) {
-        let line = incident.to_string();
+        let label = incident.kind().filter(|_| labelled).map(|kind| format!("warning ({kind}): "));
+        let line = format!("{}{incident}", label.unwrap_or_default());
         let times = key.as_ref().map(|key| repetitions[key]).filter(|times| *times > 1);
         if seen.insert(key.unwrap_or_else(|| line.clone()))
             && *counts.entry(incident.kind()).and_modify(|count| *count += 1).or_insert(1) <= SHOWN
@@ -139,13 +148,13 @@ mod tests {
             incidents.raise(Doubt::NoTraffic(number.to_string()));
         }
         incidents.raise(Doubt::Killed { node: "kv".to_owned(), why: Escalation::Suspended, place: None });
-        Consequences::of(incidents.settle(|_| false), ended)
+        Consequences::of(incidents.settle(ended.context(), |_| false), ended)
     }
 
     #[test]
     fn a_flood_of_one_kind_hides_no_other_kind() {
         let warnings = consequences(false, Ended::Passed, 100).warnings;
-        assert_eq!(warnings[0], "the fault `0` met no traffic");
+        assert_eq!(warnings[0], "warning (fault): the fault `0` met no traffic");
         assert!(warnings[SHOWN].contains("SIGKILL"), "{warnings:?}");
         assert_eq!(warnings[SHOWN + 1..], ["90 more lines like these are left out"]);
     }

@@ -104,6 +104,11 @@ impl Peers {
         }
     }
 
+    /// Takes the snapshot from before the guards of a returning test, if it has any.
+    pub(crate) fn before_teardown(scope: &Scope) -> Option<Self> {
+        Some(scope.view_before_teardown()?.downcast_ref::<BeforeDrop>()?.peers.clone())
+    }
+
     fn inspected(scope: &Scope, Moment { failed_at, with_awaits, is_interrupted, may_be_late }: Moment) -> Self {
         let readings = Self::of(scope).read_limits();
         let deadline = Deadline::after(QUESTIONS);
@@ -226,7 +231,7 @@ impl Peers {
 /// Returns the barrier whose time-out the problem reports. The error may have passed through a node, and so be only text.
 pub(super) fn missed_barrier(scope: &Scope, problem: &Problem) -> Option<MissedBarrier> {
     let text = Some(problem.message()).filter(|text| mentions_timeout(text))?;
-    let named = |barrier: MissedBarrier| Some((text.find(&format!("barrier `{}` failed", barrier.name))?, barrier));
+    let named = |barrier: MissedBarrier| Some((text.find(&format!("`{}`", barrier.name))?, barrier));
     let missed = scope.and_outer().flat_map(|scope| scope.barriers().missed());
     missed.filter_map(named).min_by_key(|(at, _)| *at).map(|(_, barrier)| barrier)
 }

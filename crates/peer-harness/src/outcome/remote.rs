@@ -77,14 +77,20 @@ impl Remote {
         attempt.into()
     }
 
+    pub(crate) fn problem(&self) -> Option<Problem> {
+        self.problem.clone()
+    }
+
     /// Adds this to the outcome of a failed test that uses the fixture.
     pub(crate) fn add_to(self, attempt: &mut Attempt) {
-        let evidence = attempt.evidence.get_or_insert_default();
-        evidence.exits.extend(self.exits);
-        sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
-        evidence.panics.extend(self.panics);
-        sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
-        evidence.hang.extend(self.hang);
+        if attempt.problem.as_ref().is_some_and(Problem::may_have_cause) {
+            let evidence = attempt.evidence.get_or_insert_default();
+            evidence.exits.extend(self.exits);
+            sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
+            evidence.panics.extend(self.panics);
+            sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
+            evidence.hang.extend(self.hang);
+        }
         attempt.nodes.of_groups.extend(self.nodes);
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use peer_base::util::mutex::Mutex;
+use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 
@@ -14,6 +15,11 @@ use crate::report::{self, PlainReport};
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
 const UNDECIDED_BYTES: u64 = 256 << 20;
+
+/// How many of the last lines of such a test's peers are kept.
+const UNDECIDED_LINES: usize = 100;
+
+const FULL_REPORT: &str = "for a full report, make the test a `#[peer_test]`, or let it panic or return `peer::Result`";
 
 pub(super) struct Ended {
     pub(super) scope: Scope,
@@ -36,9 +42,11 @@ struct Waiting {
     tests: Vec<Ended>,
     /// The total size of the directories that count towards [`UNDECIDED_BYTES`].
     bytes: u64,
+    /// The last output of each test that has had peers and gets no report.
+    outputs: Vec<(String, Vec<Line>)>,
 }
 
-static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 0 });
+static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 0, outputs: Vec::new() });
 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
 pub(super) fn add(mut test: Ended) {
@@ -53,10 +61,12 @@ pub(super) fn add(mut test: Ended) {
     if may_get_report || test.seems_failed() && scope.has_other_hosts() {
         return WAITING.lock().tests.push(test);
     }
-    test.outcome = AttemptOutcome::default();
+    let has_peers = std::mem::take(&mut test.outcome).peers.has_any();
     // Free the output, unless a peer outlives the test and may still print.
-    if !scope.is_needed() {
-        scope.output(&[], true);
+    let mut output = scope.output(&[], !scope.is_needed());
+    if has_peers && !test.seems_failed() {
+        let last = output.split_off(output.len().saturating_sub(UNDECIDED_LINES));
+        WAITING.lock().outputs.push((scope.name().to_owned(), last));
     }
     if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
         WAITING.lock().tests.push(test);
@@ -104,14 +114,20 @@ pub(crate) fn any_has_crash() -> bool {
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
+    let outputs = std::mem::take(&mut WAITING.lock().outputs);
+    if has_failed_test && !outputs.is_empty() {
+        let section = |(test, lines): &(String, Vec<Line>)| {
+            lines.iter().fold(format!("\n---- {test} ----\n"), |text, line| text + &format!("{line}\n"))
+        };
+        let file = report::save_output(&outputs.iter().map(section).collect::<String>());
+        let file = file.map(|file| format!("; the last output of its peers is in {}", file.display()));
+        let text = format!("if a failed test has no report: {FULL_REPORT}{}", file.unwrap_or_default());
+        report::print_note("", &Note::Problem(text));
+    }
     let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };
     // The portable back end does not learn the exit status.
     let why = if peer_base::os::IS_LINUX_BACKEND { "the run failed" } else { "a test may have failed" };
-    let text = format!(
-        "{why}, so the plain tests without a report keep their directories in {}; to get a report for such a test \
-         that has failed, run it alone with `--exact`",
-        parent.display()
-    );
+    let text = format!("{why}, so the plain tests without a report keep their directories in {}", parent.display());
     report::print_note("", &Note::Problem(text));
 }
 
@@ -150,14 +166,13 @@ impl Ended {
         match crash {
             Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
             Some(Problem::Warned { .. }) => {}
-            Some(_) if reports.last().is_some_and(PlainReport::explains_error) => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
             Some(crash) if !outcome.attempt.has_proof() => {
                 report::print_note(scope.name(), &Note::Problem(crash.to_string()))
             }
             None if is_silent => {
-                let error = Problem::error("see libtest's output for the reason");
+                let error = Problem::error(format!("see libtest's output for the reason\n\n{FULL_REPORT}"));
                 outcome = evidence::with_problem(&scope, outcome, error);
             }
             _ => {}

@@ -7,12 +7,13 @@
 //! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test starts may later work
 //! for another test, and nothing shows for which. So a thread that was started inside the initializer of a static, or
 //! that outlives its test, uses the root scope. What any other thread takes while other tests run is a *loan*
-//! (`scope/loans.rs` in `peer-runtime`).
+//! (`scope/loans.rs` in `peer-runtime`). A process that runs only one test needs neither rule.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use peer_base::diag::libraries::language::INITIALIZES_STATIC;
 use peer_base::util::mutex::Mutex;
@@ -25,6 +26,8 @@ use tokio::sync::watch;
 
 use super::running::PlainTest;
 use crate::concurrent::Presence;
+use crate::runner;
+use crate::selection::Selection;
 
 thread_local! {
     static LINEAGE: RefCell<Option<Lineage>> = const { RefCell::new(None) };
@@ -49,12 +52,18 @@ pub(super) struct Founder {
     pub(super) presence: Mutex<Option<Presence>>,
 }
 
-/// Ends the test of a founder when its thread exits.
-struct Founding(Arc<Founder>);
+/// Ends the test of a founder when its thread exits. The thread began at the given time.
+struct Founding(Arc<Founder>, Instant);
 
 impl Drop for Founding {
     fn drop(&mut self) {
-        self.0.test.get_or_init(|| None).iter().for_each(PlainTest::end);
+        match self.0.test.get_or_init(|| None) {
+            Some(test) => test.end(),
+            None if self.0.presence.lock().is_some() && scope::has_survivors() && runner::has_libtest() => {
+                scope::share_without_scope(self.1);
+            }
+            None => {}
+        }
         self.0.presence.lock().take();
     }
 }
@@ -107,7 +116,7 @@ fn prologue() -> Option<Prologue> {
     let inherited = LINEAGE.try_with(|own| match (scope::entered(), &*own.borrow()) {
         (Some(scope), _) => Ok(first(Owner::Scope(scope))),
         (None, Some(Lineage::Descendant(own))) => Ok((own.owner.clone(), own.threads.clone(), own.sites.clone())),
-        (None, Some(Lineage::Founder(Founding(own)))) if !own.is_annotated.load(Ordering::SeqCst) => {
+        (None, Some(Lineage::Founder(Founding(own, _)))) if !own.is_annotated.load(Ordering::SeqCst) => {
             own.record_name();
             Ok(first(Owner::Founder(Arc::clone(own))))
         }
@@ -130,7 +139,10 @@ fn prologue() -> Option<Prologue> {
 
 impl Founding {
     fn new() -> Self {
-        Self(Arc::new(Founder { presence: Mutex::new(Some(Presence::of_thread())), ..Founder::default() }))
+        Self(
+            Arc::new(Founder { presence: Mutex::new(Some(Presence::of_thread())), ..Founder::default() }),
+            Instant::now(),
+        )
     }
 }
 
@@ -143,10 +155,10 @@ impl Founder {
 
 pub(super) fn relation() -> Relation {
     let relation = LINEAGE.try_with(|own| match &*own.borrow() {
-        Some(Lineage::Founder(Founding(own))) => Relation::Founder(Arc::clone(own)),
+        Some(Lineage::Founder(Founding(own, _))) => Relation::Founder(Arc::clone(own)),
         Some(Lineage::Descendant(Descendant { owner, threads, sites, is_of_static, .. })) => {
             let find = || name_contains(&Vec::from_iter(sites.iter().copied()), INITIALIZES_STATIC);
-            match is_of_static.get_or_init(find) {
+            match !Selection::own().is_one_test() && *is_of_static.get_or_init(find) {
                 true => Relation::OfStatic,
                 false => Relation::Descendant(owner.clone(), threads.clone()),
             }

@@ -1,21 +1,22 @@
 //! One plain test, from its first use of this crate until its thread ends.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
-use peer_runtime::scope::{self, Occasion, Scope};
+use peer_runtime::api::verdict::Context;
+use peer_runtime::scope::{Occasion, Scope};
 
 use super::ended::{self, Ended};
+use super::evidence;
 use super::hang::Alarm;
-use super::{evidence, thread};
 use crate::event::Note;
 use crate::outcome::{Consequences, Peers};
 use crate::report::{Forwarded, Libtest, PlainReport};
+use crate::selection::Selection;
 use crate::{ending, outcome, report};
 
 /// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
@@ -26,8 +27,6 @@ pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
     state: Mutex<State>,
-    /// Whether the output of the peers is still to be printed when the test has returned.
-    holds_output: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
     /// that serve the peers.
     pid: u32,
@@ -56,22 +55,20 @@ struct Link {
 }
 
 impl PlainTest {
-    /// Begins the test `name`. If its return `is_observed`, the output of its peers is held back until then.
-    pub(super) fn begin(name: String, is_observed: bool) -> Self {
+    pub(super) fn begin(name: String) -> Self {
         let live = Libtest::default().is_live().then(|| report::live_sink().show(&name));
-        let forwarded = (live.is_none() && !is_observed).then(Forwarded::start).flatten();
+        let forwarded = live.is_none().then(Forwarded::start).flatten();
         let show = live.or_else(|| forwarded.as_ref().map(Forwarded::show));
         let link = Arc::<Mutex<Link>>::default();
         let listener = {
             let (link, name) = (Arc::clone(&link), name.clone());
             move |report| take_down(&link, &name, report)
         };
-        let holds_output = AtomicBool::new(show.is_none());
         let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
         let state = State { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..State::default() };
-        Self { scope, link, state: Mutex::new(state), holds_output, pid: std::process::id() }
+        Self { scope, link, state: Mutex::new(state), pid: std::process::id() }
     }
 
     pub(super) fn scope(&self) -> &Scope {
@@ -82,7 +79,7 @@ impl PlainTest {
         self.pid != std::process::id()
     }
 
-    /// Reports a panic or a returned error, on the test's own thread or on another one. After a panic, this happens
+    /// Reports a panic on the test's own thread or on another one. This happens
     /// before the thread unwinds, while the peers are still running.
     pub(super) fn failed(&self, problem: Problem, is_own_thread: bool) {
         if self.is_forked() {
@@ -125,19 +122,6 @@ impl PlainTest {
         }
     }
 
-    /// Prints the output of the peers into the test's captured output, unless a report has done so. A test can fail
-    /// without a sign, for example by returning `ExitCode::FAILURE`.
-    pub(super) fn print_unreported_output(&self) {
-        // Later calls come from spawns in the destructors of thread-locals, which may hold the locks of a peer.
-        let is_first = self.holds_output.swap(false, Ordering::SeqCst);
-        let state = self.state.try_lock().filter(|_| is_first && !self.is_forked());
-        if state.as_ref().is_some_and(|state| state.reports.is_empty()) {
-            scope::read_output(&self.scope);
-            let lines: Vec<_> = self.scope.output(&[], false).iter().map(ToString::to_string).collect();
-            (!lines.is_empty()).then(|| report::print_captured(&lines.join("\n")));
-        }
-    }
-
     /// Ends the test, whose thread is exiting.
     pub(super) fn end(&self) {
         if self.is_forked() {
@@ -166,14 +150,20 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
     let mut link = link.lock();
     link.crash.get_or_insert(report);
     if let Some(scope) = link.scope.clone() {
-        io_thread::spawn(async move { scope.end("a linked peer went down").await });
+        io_thread::spawn(async move {
+            Scope::end(&[&scope], Occasion::DuringTest { why: "a linked peer went down" }).await;
+        });
     }
 }
 
 /// Ends the scope of a test, and collects what its report may need.
 fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Option<Problem>) -> Ended {
     let note = |note| report::print_note(scope.name(), &note);
+    let is_alone = Selection::own().is_one_test();
+    // The exit status may yet show that the test has returned an error.
+    let before_guards = (is_alone && problem.is_none()).then(|| Peers::before_teardown(&scope)).flatten();
     let mut outcome = evidence::now(&scope, problem);
+    outcome.peers = before_guards.filter(|_| !scope.incidents().has_failure()).unwrap_or(outcome.peers);
     if !evidence::is_worth_a_report(&outcome) {
         outcome.attempt.problem = None;
     } else if outcome.attempt.problem.is_some() {
@@ -185,7 +175,7 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
              share this server, start it with `peer::start`"
         )));
     }
-    let incidents = scope.conclude(Occasion::without_deadline("the test ended")).incidents;
+    let incidents = scope.conclude(Occasion::without_deadline("the test ended"), Context::Test).incidents;
     // Only the end of the process shows whether a test that panicked has passed.
     let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
     let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
@@ -193,5 +183,5 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
         outcome = evidence::diagnosed(&scope, outcome);
     }
     let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;
-    Ended { is_alone: thread::is_alone(scope.name()), scope, reports, outcome, crash, warnings, remarks }
+    Ended { is_alone, scope, reports, outcome, crash, warnings, remarks }
 }

@@ -136,9 +136,3 @@ fn around(test: &Test) -> Vec<&'static Group> {
     sort::by_key(&mut around, |group| group.module.len());
     around
 }
-
-/// The paths of all tests of this executable that a whole run has in `group`.
-pub(crate) fn members(group: &Group, with_ignored: bool) -> Vec<String> {
-    let is_member = |test: &&Test| group.contains(test.module) && (with_ignored || test.ignore.is_none());
-    declare::TESTS.iter().filter(is_member).map(Test::path).collect()
-}

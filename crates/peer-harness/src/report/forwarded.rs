@@ -1,5 +1,5 @@
-//! Prints the output of a plain test's peers into the test's captured output, as it arrives. This is for builds in
-//! which the end of the test cannot be observed. Libtest shows that output only if the test fails.
+//! Prints the output of a plain test's peers into the test's captured output, as it arrives. Libtest shows that
+//! output only if the test fails, and ignores the lines that arrive after the test has returned.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -34,7 +34,7 @@ impl Forwarded {
                 match message {
                     Message::Line(line) if printed < LIMIT => {
                         printed += line.len();
-                        print_captured(if printed < LIMIT { &line } else { "[peer] the bundle has the later output" });
+                        print_captured(if printed < LIMIT { &line } else { "[peer] the later output is left out" });
                     }
                     Message::Line(_) => {}
                     Message::Flush(done) => drop(done),

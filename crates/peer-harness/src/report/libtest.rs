@@ -68,11 +68,6 @@ impl Libtest {
         Self { under_nextest, destination, ..Self::default() }
     }
 
-    /// Whether libtest runs ignored tests.
-    pub(crate) fn runs_ignored() -> bool {
-        has_argument(&["--ignored", "--include-ignored"])
-    }
-
     /// Whether output is shown live. This follows libtest, which shows output live with `--nocapture` or
     /// `RUST_TEST_NOCAPTURE`.
     pub(crate) fn is_live(&self) -> bool {

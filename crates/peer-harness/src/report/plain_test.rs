@@ -1,8 +1,9 @@
 //! The report of a plain test. The report is written as soon as the test seems to fail. It is added to the run's index
 //! later, once the run is known to have failed.
 
+use std::path::PathBuf;
+
 use peer_base::util::sanitize;
-use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
@@ -39,11 +40,6 @@ impl PlainReport {
         Self { report, text }
     }
 
-    /// Whether the test has returned an error, so that libtest shows this report, and the report names a defect.
-    pub(crate) fn explains_error(&self) -> bool {
-        self.report.decisive().is_some_and(|it| matches!(it.problem, Some(Problem::Returned(_))) && it.has_proof())
-    }
-
     /// Prints the report so that libtest captures it. Must be called on the test's thread.
     pub(crate) fn print_captured(&self) {
         print_captured(self.text.trim_end());
@@ -77,4 +73,15 @@ impl PlainReport {
 #[expect(clippy::print_stderr, reason = "libtest captures this macro, but not direct writes to standard error")]
 pub(crate) fn print_captured(text: &str) {
     eprintln!("{}", sanitize::for_job(&sanitize::text(text)));
+}
+
+/// Saves the output of plain tests beside the bundles of this run, if there may be any. Returns the file.
+#[cfg(feature = "harness")]
+pub(crate) fn save_output(text: &str) -> Option<PathBuf> {
+    crate::bundle::is_wanted().then(|| crate::bundle::save("plain-tests.txt", &sanitize::text(text)).ok())?
+}
+
+#[cfg(not(feature = "harness"))]
+pub(crate) fn save_output(_: &str) -> Option<PathBuf> {
+    None
 }

@@ -12,7 +12,8 @@ use peer_base::util::sanitize;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::{Rendered, skip_reason};
 use peer_report::verdict::TestVerdict;
-use peer_runtime::os::{self, processes};
+use peer_runtime::os;
+use peer_runtime::process::run;
 
 use super::plain;
 use crate::event::{Event, Events, Note};
@@ -89,5 +90,5 @@ fn show_in_nextest(line: &str) {
 
 /// The standard error of nextest, if nextest started this process and captures its output.
 fn stderr_of_nextest() -> Option<File> {
-    (processes::name(std::os::unix::process::parent_id()) == "cargo-nextest").then(os::stderr_of_parent)?
+    run::is_nextest(std::os::unix::process::parent_id()).then(os::stderr_of_parent)?
 }

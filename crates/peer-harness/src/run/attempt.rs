@@ -21,7 +21,7 @@ use crate::concurrent::Presence;
 use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
 use crate::event::Note;
 use crate::everywhere;
-use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, claim_panic};
+use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, Remote, claim_panic};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]
@@ -125,11 +125,13 @@ pub(super) fn run(
     teardown.drop_fixtures(passed);
     teardown.keep_files_of_failure();
     let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
-    let conclusion = teardown.worker.conclude(why);
-    around.hosts.iter().for_each(|host| host.share_policy(&scope));
+    let conclusion = teardown.worker.conclude(why, ended(test, &teardown.outcome));
+    let mut of_hosts: Vec<_> = around.hosts.iter().filter_map(|host| host.check(&scope)).collect();
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
     apply(test, &mut outcome, conclusion, note);
+    of_hosts.retain(|_| ended(test, &outcome) != Ended::Failed);
+    outcome.attempt.problem = of_hosts.first().and_then(Remote::problem).or(outcome.attempt.problem);
     let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
     let has_report = !passes && !outcome.attempt.is_skip();
     outcome.attempt.problem.iter_mut().for_each(|problem| claim_panic(problem, &scope, has_report));
@@ -145,6 +147,7 @@ pub(super) fn run(
     // Include the output of the groups' peers only if the test failed.
     outcome.attempt.output = scope.output(if passes { &[] } else { scope.outer() }, true);
     outcome.attempt.drop_repeated_output();
+    of_hosts.into_iter().for_each(|crash| crash.add_to(&mut outcome.attempt));
     if let Some(at) = failed_at {
         peer_runtime::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
@@ -319,17 +322,21 @@ impl Teardown<'_> {
     }
 }
 
+fn ended(test: &Test, outcome: &AttemptOutcome) -> Ended {
+    match &outcome.attempt.problem {
+        problem if test.should_panic.accepts(problem.as_ref()) => Ended::Passed,
+        Some(problem) if problem.is_skip() => Ended::Skipped,
+        _ => Ended::Failed,
+    }
+}
+
 /// Lets the incidents of the test's scope replace a pass or a skip, and reports the warnings.
 fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, note: impl Fn(Note)) {
     if let Some(error) = conclusion.lost_network {
         let consequence = outcome.attempt.problem.replace(Problem::NotRun(error.to_string()));
         outcome.attempt.comments.extend(consequence.map(|problem| problem.to_string()));
     }
-    let ended = match &outcome.attempt.problem {
-        problem if test.should_panic.accepts(problem.as_ref()) => Ended::Passed,
-        Some(problem) if problem.is_skip() => Ended::Skipped,
-        _ => Ended::Failed,
-    };
+    let ended = ended(test, outcome);
     let Consequences { problem, warnings } = Consequences::of(conclusion.incidents, ended);
     if ended != Ended::Failed {
         warnings.iter().for_each(|line| note(Note::Caveat(line.clone())));

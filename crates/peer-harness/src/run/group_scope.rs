@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
+use peer_runtime::api::verdict::Context;
 use peer_runtime::api::warning::Warning;
 use peer_runtime::scope::{Scope, Show};
 
@@ -85,7 +86,7 @@ impl GroupScope {
         let scope = self.scope().clone();
         io_thread::handle().block_on(scope.finish_crashes());
         // The end hook may still withdraw a warning about a check.
-        let incidents = scope.incidents().settle(|it| it.kind().is_some_and(Warning::is_about_pass));
+        let incidents = scope.incidents().settle(Context::Test, |it| it.kind().is_some_and(Warning::is_about_pass));
         let Consequences { problem, warnings } = Consequences::of(incidents, Ended::Passed);
         warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
         let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
@@ -125,7 +126,8 @@ impl GroupScope {
             outcome
         });
         // The tests themselves report the loss of the network switch.
-        let Consequences { problem, warnings } = Consequences::of(self.worker.conclude(FINISHED).incidents, ended);
+        let Consequences { problem, warnings } =
+            Consequences::of(self.worker.conclude(FINISHED, ended).incidents, ended);
         warnings.into_iter().for_each(|line| sink.note(owner, Note::Caveat(line)));
         let outcome = || AttemptOutcome::new(None, Duration::ZERO, Peers::of(&scope));
         problem.map(|problem| self.complete(early.unwrap_or_else(outcome), problem))

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 use peer_report::verdict::TestVerdict;
 use peer_runtime::api::warning::Policy;
@@ -17,14 +18,17 @@ use super::cancel::Cancel;
 use super::group_scope::GroupScope;
 use super::permits::Permit;
 use super::results::Results;
-use super::shared::Client;
-use super::shared::wire::{Closed, Closing, Opened};
+use super::shared::wire::{Closed, Closing, Failures, Opened};
+use super::shared::{Client, files};
 use super::tally::Tally;
-use crate::declare::{Fixtures, Hook};
+use crate::declare::{Fixtures, Hook, Value};
 use crate::event::{EventSink, Note, UnitKind};
 use crate::outcome::{AttemptOutcome, Ended};
 use crate::plan::Branch;
 use crate::{runner, running};
+
+/// The copies of shared fixtures. They are never dropped, because a `Drop` may remove what other tests still need.
+static COPIES: Mutex<Vec<Value>> = Mutex::new(Vec::new());
 
 /// Runs hooks, and reports those that do not pass.
 #[derive(Clone, Copy)]
@@ -100,10 +104,17 @@ impl Hooks<'_> {
                     let text = "nextest is not an ancestor of this process, so each test runs this shared hook itself";
                     self.sink.note(&init.path(), Note::Caveat(text.to_owned()));
                 }
-                let (client, opened) = Client::open(init, test, self.cancel).map_err(|why| self.refuse(init, why))?;
+                if let Some(failures) = test.as_ref().and_then(|test| files::kept_failures(&init.path(), test)) {
+                    let text = "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
+                    self.sink.note(&init.path(), Note::Problem(text.to_owned()));
+                    return Err(Refusal { verdict: self.report_all(failures), has_failed: true });
+                }
+                let (client, opened) =
+                    Client::open(init, test.clone(), self.cancel).map_err(|why| self.refuse(init, why))?;
                 let failed = match opened {
                     Opened::Ready(bytes, policy) => match (codec.decode)(&bytes) {
                         Ok(value) => {
+                            COPIES.lock().extend(value.clone());
                             let (fixtures, home) = (around.fixtures.and(value), Home::Host(Arc::new(client), policy));
                             return Ok(Open { owner: init.path(), end: None, limit: around.limit, fixtures, home });
                         }
@@ -112,7 +123,7 @@ impl Hooks<'_> {
                     Opened::Refused(remote) => self.refusal(&init.path(), remote.into_outcome()),
                     Opened::FailedBefore(test) => self.failed_before(init, &test),
                 };
-                self.leave_host(&client, &init.path(), Vec::new(), failed.has_failed);
+                self.leave_host(&client, &init.path(), Vec::from_iter(test), failed.has_failed);
                 Err(failed)
             }
             None => self.open_here(branch, around, show),
@@ -218,22 +229,37 @@ impl Hooks<'_> {
 
     /// Leaves a shared fixture, and reports what its host has found. Returns the number of failures.
     fn leave_host(&self, client: &Client, owner: &str, tests: Vec<String>, has_failed: bool) -> usize {
-        let closing = Closing { tests, has_failed, is_last: !Run::own().outlives_this_process() };
-        let failures = match client.close(closing) {
-            Ok(Closed { failures, warnings, notes }) => {
-                warnings.into_iter().for_each(|(name, text)| self.sink.note(&name, Note::Caveat(text)));
-                notes.into_iter().for_each(|text| self.sink.note("", Note::Problem(text)));
-                failures.into_iter().map(|(name, remote)| (name, remote.into_outcome())).collect()
+        let (is_last, may_retry) = (!Run::own().outlives_this_process(), runner::may_retry());
+        let retried = tests.first().filter(|_| may_retry && !is_last).cloned();
+        let Closed { failures, warnings, notes } = match client.close(Closing { tests, has_failed, may_retry, is_last })
+        {
+            Ok(closed) => closed,
+            Err(lost) => {
+                self.results.hook_failed(owner, AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()));
+                return 1;
             }
-            Err(lost) => vec![(owner.to_owned(), AttemptOutcome::new(Some(lost), Duration::ZERO, Default::default()))],
         };
-        let count = failures.iter().filter(|(_, failed)| !failed.attempt.is_skip()).count();
+        warnings.into_iter().for_each(|(name, text)| self.sink.note(&name, Note::Caveat(text)));
+        notes.into_iter().for_each(|text| self.sink.note("", Note::Problem(text)));
+        let count = failures.iter().filter(|(_, failed)| !failed.is_skip()).count();
+        if let Some(Err(error)) =
+            retried.filter(|_| count > 0).map(|test| files::keep_for_retry(owner, &test, &failures))
+        {
+            self.sink.note(owner, Note::Caveat(format!("it has failed, but a retry may hide that: {error}")));
+        }
         if count > 0 && !has_failed && runner::is_process_per_test() {
             let text = "this test has passed; it fails for the shared hook, for which nextest has no result of its own";
             self.sink.note("", Note::Problem(text.to_owned()));
         }
-        failures.into_iter().for_each(|(name, failed)| drop(self.results.hook_failed(&name, failed)));
+        self.report_all(failures);
         count
+    }
+
+    /// Reports the failures of a host. Returns the verdict on the tests that they keep from running.
+    fn report_all(&self, failures: Failures) -> Option<TestVerdict> {
+        failures
+            .into_iter()
+            .fold(None, |_, (name, failed)| Some(self.results.hook_failed(&name, failed.into_outcome())))
     }
 
     /// Runs a hook. On success, returns the inherited fixtures plus the hook's own fixture.

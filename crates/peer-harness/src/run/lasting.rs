@@ -1,7 +1,7 @@
 //! The groups that stay open between tests under stock libtest, which runs each test by itself.
 //!
-//! The first test that needs a group opens it. The group closes after all its tests have run. If a filter has left some
-//! out, it closes when the executable exits.
+//! The first test that needs a group opens it. The group closes after all its selected tests have run, and at the
+//! latest when the executable exits.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -12,7 +12,8 @@ use peer_report::problem::Problem;
 
 use super::hooks::{Hooks, Open, Refusal};
 use crate::declare::Group;
-use crate::plan::{self, Branch};
+use crate::plan::Branch;
+use crate::selection::Selection;
 
 /// All groups that a test has needed. Each comes after the groups around it.
 static ALL: Mutex<Vec<Arc<Lasting>>> = Mutex::new(Vec::new());
@@ -30,7 +31,8 @@ struct State {
     /// Why the group did not open, and the test that has reported it.
     refusal: Option<(Refusal, String)>,
     users: usize,
-    finished: HashSet<String>,
+    /// The selected tests that have not run yet.
+    remaining: HashSet<String>,
     has_failed: bool,
 }
 
@@ -69,6 +71,7 @@ impl Lasting {
                 drop(state);
                 let opened = open();
                 state = self.state.lock();
+                state.remaining = Selection::own().members(self.group);
                 state.open =
                     Some(opened.inspect_err(|refusal| state.refusal = Some((refusal.clone(), test.to_owned())))?);
             }
@@ -78,11 +81,11 @@ impl Lasting {
         Ok(())
     }
 
-    pub(super) fn leave(&self, test: String, has_failed: bool) {
+    pub(super) fn leave(&self, test: &str, has_failed: bool) {
         let mut state = self.state.lock();
         state.users -= 1;
         state.has_failed |= has_failed;
-        state.finished.insert(test);
+        state.remaining.remove(test);
     }
 }
 
@@ -90,7 +93,7 @@ impl Lasting {
 #[derive(Clone, Copy)]
 pub(crate) enum Due {
     /// Those whose tests have all run.
-    Finished { runs_ignored: bool },
+    Finished,
     /// All that no test is using.
     All,
 }
@@ -101,9 +104,8 @@ pub(crate) fn take_due(due: Due) -> Vec<(Open, bool)> {
     for lasting in ALL.lock().iter() {
         let mut state = lasting.state.lock();
         let is_due = || match due {
-            Due::Finished { runs_ignored } => {
-                taken.iter().any(|(outer, ..)| outer.contains(lasting.group.module))
-                    || plan::members(lasting.group, runs_ignored).iter().all(|test| state.finished.contains(test))
+            Due::Finished => {
+                taken.iter().any(|(outer, ..)| outer.contains(lasting.group.module)) || state.remaining.is_empty()
             }
             Due::All => true,
         };

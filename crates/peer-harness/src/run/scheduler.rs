@@ -182,7 +182,7 @@ impl Scheduler<'_> {
             let tally = self.round(branch, &inside, None, round);
             // The hooks' thread must be the one that drops the fixtures.
             drop(inside);
-            lasting.leave(first, tally.failed > 0);
+            lasting.leave(&first, tally.failed > 0);
             return tally;
         }
         let mut open = match open() {

@@ -1,17 +1,15 @@
 //! A test process's connection to the *host* of a shared fixture: a process that runs the hooks of one group once for
 //! the whole run. The first test that needs a host starts it.
 
+pub(crate) mod files;
 pub(crate) mod wire;
 
-use std::ffi::OsString;
-use std::fs::{self, File};
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::fs::File;
 use std::io;
 use std::net::Shutdown;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -19,9 +17,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_report::problem::Problem;
 use peer_report::report::Attempt;
-use peer_runtime::api::warning::Policy;
-use peer_runtime::os::processes::{self, Seen};
-use peer_runtime::os::{self, loader};
+use peer_runtime::os::{self, loader, processes};
 use peer_runtime::process::client;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
@@ -36,9 +32,6 @@ use crate::outcome::Remote;
 
 /// How long a host may take to inspect its peers.
 const DIAGNOSIS: Duration = Duration::from_secs(60);
-
-/// The beginning of the names of the hosts' sockets. The pid of the run follows it.
-const SOCKET: &str = "fixture-";
 
 const LOST: &str = "the process that runs the shared fixture has ended or does not answer";
 
@@ -101,15 +94,11 @@ impl Client {
         }
     }
 
-    /// Applies the policy of a test also to what the fixture's peers did during that test.
-    pub(super) fn share_policy(&self, test: &Scope) {
-        let policy = test.incidents().policy();
-        if policy != Policy::default() {
-            let began = SystemTime::now() - test.since().elapsed();
-            let request = Request::Share { test: test.name().to_owned(), began, policy };
-            // The loss of the host is reported when the client closes.
-            let _ = self.ask::<()>(&request, Some(DIAGNOSIS));
-        }
+    /// Lets the fixture's peers come to rest after `test`. Returns their crashes during that test, if those fail it.
+    pub(super) fn check(&self, test: &Scope) -> Option<Remote> {
+        let (began, policy) = (SystemTime::now() - test.since().elapsed(), test.incidents().policy());
+        // The loss of the host is reported when the client closes.
+        self.ask(&Request::Check { test: test.name().to_owned(), began, policy }, Some(DIAGNOSIS)).ok()?
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {
@@ -126,16 +115,9 @@ impl Client {
     }
 }
 
-/// The socket of the host that runs `init` for this run.
-pub(crate) fn socket(init: &Hook) -> PathBuf {
-    let (Run { pid, id }, mut hasher) = (Run::own(), DefaultHasher::new());
-    (id, name::own_path(), init.path()).hash(&mut hasher);
-    user_dir::path().join(format!("{SOCKET}{pid}-{:016x}", hasher.finish()))
-}
-
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
 fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
-    let (directory, socket) = (user_dir::path(), socket(init));
+    let (directory, socket) = (user_dir::path(), files::socket(&init.path()));
     user_dir::open(&directory)?;
     if let Ok(stream) = UnixStream::connect(&socket) {
         return Ok((stream, None));
@@ -146,26 +128,13 @@ fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
         if error.kind() != io::ErrorKind::NotFound {
             return Err(error);
         }
-        remove_stale_sockets(&directory);
+        files::remove_stale(&directory);
         let listener = UnixListener::bind(&socket)?;
         Ok((UnixStream::connect(&socket)?, Some(start(init, listener)?)))
     });
     // Closing the file would not release the lock while a forked child has a copy of the descriptor.
     flock(&lock, FlockOperation::Unlock)?;
     connected
-}
-
-/// Removes the sockets of killed hosts whose run has ended. Until then, the socket tells the run's tests of the loss.
-fn remove_stale_sockets(directory: &Path) {
-    let run_of = |name: &str| name.strip_prefix(SOCKET)?.split_once('-')?.0.parse().ok();
-    let has_ended = |name: OsString| name.to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none());
-    let all = fs::read_dir(directory).into_iter().flatten().flatten();
-    for socket in all.filter(|entry| has_ended(entry.file_name())) {
-        if UnixStream::connect(socket.path()).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
-            // A socket that cannot be removed does no harm.
-            let _ = fs::remove_file(socket.path());
-        }
-    }
 }
 
 fn start(init: &Hook, listener: UnixListener) -> io::Result<Child> {

@@ -25,7 +25,7 @@ use tokio::sync::Notify;
 use super::cancel::{Cancel, Subscription};
 use crate::awaits;
 use crate::declare::{Flavor, RuntimeSpec, Value, drive};
-use crate::outcome::{Peers, Raised};
+use crate::outcome::{Ended, Peers, Raised};
 
 /// How long to wait for an abandoned test to drop the values that it owns. A test is abandoned if it exceeds its
 /// timetrap, for example. After this time, its end hooks run anyway.
@@ -380,8 +380,9 @@ impl Worker {
 
     /// Ends the scope, and stops its peers according to their policies. After an interrupt, peers that are still
     /// running at the end of the grace period are killed.
-    pub(super) fn conclude(&self, why: &str) -> Conclusion {
-        self.scope.conclude(Occasion::OwnerEnded { why, too_late: Box::pin(self.cancel.grace_expired()) })
+    pub(super) fn conclude(&self, why: &str, ended: Ended) -> Conclusion {
+        self.scope
+            .conclude(Occasion::OwnerEnded { why, too_late: Box::pin(self.cancel.grace_expired()) }, ended.context())
     }
 
     /// Waits a limited time for the worker thread to exit. The limit is counted from `since`, the time at which the
@@ -527,6 +528,6 @@ mod tests {
             })
         });
         assert!(matches!(worker.run(Duration::MAX, Purpose::Cleanup, job), Err(Problem::NotRun(_))));
-        worker.conclude("the test ended");
+        worker.conclude("the test ended", Ended::Passed);
     }
 }

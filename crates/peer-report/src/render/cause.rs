@@ -138,9 +138,9 @@ impl Cause {
         let mut headline = self.before(true) + &self.subject.replace('\n', "; ");
         let Some(first) = lines.next() else { return headline };
         // An error such as that of `eventually` begins with the location that the subject has.
-        let repeated = self.location.as_ref().map(|at| format!("` at {at} "));
+        let repeated = self.location.as_ref().map(|at| format!(" at {at} "));
         headline =
-            format!("{headline}: {}", repeated.map_or_else(|| first.to_owned(), |it| first.replacen(&it, "` ", 1)));
+            format!("{headline}: {}", repeated.map_or_else(|| first.to_owned(), |it| first.replacen(&it, " ", 1)));
         let rest: Vec<&str> = lines.collect();
         // Of several labelled parts, such as `arrived:` and `missing:`, the last is the conclusion if it announces a list.
         let is_labelled = |line: &&str| {

@@ -19,8 +19,7 @@ const DROPS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct ScopeEnd {
-    /// When the test or group that owns the scope ended, and the policy for what its surviving peers do afterwards.
-    pub(super) afterwards: Option<(Instant, Policy)>,
+    pub(super) handover: Option<Handover>,
     /// When the stop at the exit of the executable began.
     pub(super) last_stop: Option<Instant>,
     /// Each time that the scope began to stop peers, with the names of the peers whose exits that stop cannot explain:
@@ -28,8 +27,8 @@ pub(super) struct ScopeEnd {
     pub(super) stops: Vec<(Instant, Vec<Arc<str>>)>,
     /// When the code of the test first returned.
     pub(super) returned: Option<Instant>,
-    /// Whether the peers are those of a group, which outlive the code that has started them.
-    pub(super) is_of_group: bool,
+    /// Whether the peers are those of a group or of the executable, which outlive the code that has started them.
+    pub(super) is_open: bool,
     /// The latest drops of servers.
     drops: VecDeque<ServerDrop>,
     /// The drops that turned out to begin a teardown, each with the end of that teardown.
@@ -38,23 +37,32 @@ pub(super) struct ScopeEnd {
     broken_waits: HashMap<String, BrokenWait>,
 }
 
+/// The end of the test or the group that owns the scope. It is chance which test starts a peer that all tests share, so
+/// such a peer passes to the executable.
+pub(crate) struct Handover {
+    pub(crate) at: Instant,
+    /// The policy of the executable.
+    pub(crate) policy: Policy,
+    /// The peers that other tests may have used even before.
+    pub(crate) shared: Vec<Arc<str>>,
+}
+
 /// A wait at a barrier that has failed because the scope has ended.
 struct BrokenWait {
     at: Instant,
-    /// A part of the error that the node received.
-    text: String,
-    /// When the node began a wait after the owner of the scope had ended. That wait may be the work of another test, and
-    /// fails with the same error.
-    next_wait: Option<Instant>,
+    /// Whether the node has neither printed a report since then, nor begun a wait for another test.
+    is_last_event: bool,
 }
 
 impl ScopeEnd {
-    pub(super) fn break_wait(&mut self, node: &str, text: String) {
-        let now = Instant::now();
-        let wait = self.broken_waits.entry(node.to_owned()).or_insert(BrokenWait { at: now, text, next_wait: None });
-        if self.afterwards.is_some() {
-            wait.next_wait.get_or_insert(now);
-        }
+    pub(super) fn break_wait(&mut self, node: &str) {
+        let first = BrokenWait { at: Instant::now(), is_last_event: true };
+        self.broken_waits.entry(node.to_owned()).or_insert(first).is_last_event = self.handover.is_none();
+    }
+
+    /// Records a printed report of `node`. Returns whether it is the first event after a broken wait.
+    pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
+        self.broken_waits.get_mut(node).is_some_and(|wait| std::mem::take(&mut wait.is_last_event))
     }
 
     pub(super) fn dropped(&mut self, server: &ServerDrop) {
@@ -80,7 +88,7 @@ impl ScopeEnd {
         let recent = self.drops.iter().filter(|server| exit.at < server.at + GAP);
         let server = self.teardowns_until(exit.at).chain(recent).find(|server| server.may_explain(&exit.node, exit.at));
         let is_returning =
-            !self.is_of_group && self.returned.is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
+            !self.is_open && self.returned.is_some_and(|at| at < exit.at + RETURNING && exit.at < at + GAP);
         match server {
             _ if exit.ending.exit.is_trap() => None,
             Some(server) => Some(Dropped::Server(Arc::clone(&server.node))),
@@ -95,24 +103,35 @@ impl ScopeEnd {
             return self.explains_exit(exit);
         }
         let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else { return false };
-        let follows = wait.at <= time && wait.next_wait.is_none_or(|next| time < next);
-        // A node that outlives its test may panic for other reasons, so only a panic that quotes the error counts then.
-        follows && (self.policy_afterwards(time).is_none() || incident.quotes(&wait.text))
+        wait.at <= time && self.handover.as_ref().is_none_or(|handover| time <= handover.at)
     }
 
     pub(super) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
         self.stops.iter().any(|(since, others)| exit.at > *since && !others.iter().any(|name| **name == *exit.node))
     }
 
-    /// Returns the policy that applies at `time`. `own` is the policy of the scope's owner.
-    pub(super) fn policy_at(&self, time: Instant, own: Policy) -> Policy {
-        let Some(policy) = self.policy_afterwards(time) else { return own };
-        let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
-        let allowed = [Warning::Stop, Warning::Leak].into_iter().filter(|kind| is_in_last_stop && own.allows(*kind));
-        allowed.fold(policy, |policy, kind| policy.allowing(&[kind]))
+    /// Whether other tests may have been using `node` at `time`.
+    pub(super) fn is_shared(&self, node: Option<&str>, time: Instant) -> bool {
+        let has = |handover: &Handover| time > handover.at || handover.shared.iter().any(|it| Some(&**it) == node);
+        self.is_open || self.handover.as_ref().is_some_and(has)
     }
 
-    fn policy_afterwards(&self, time: Instant) -> Option<Policy> {
-        self.afterwards.filter(|(since, _)| time > *since).map(|(_, policy)| policy)
+    /// Returns the policy of whoever owns `node` at `time`. `own` is the policy of the scope.
+    pub(super) fn policy(&self, node: Option<&str>, time: Instant, own: Policy) -> Policy {
+        match &self.handover {
+            Some(handover) if time > handover.at => {
+                let is_in_last_stop = self.last_stop.is_some_and(|since| time >= since);
+                let allowed =
+                    [Warning::Stop, Warning::Leak].into_iter().filter(|kind| is_in_last_stop && own.allows(*kind));
+                allowed.fold(handover.policy, |policy, kind| policy.allowing(&[kind]))
+            }
+            // The test is only one of the users of this peer.
+            Some(handover) if !self.is_open && self.is_shared(node, time) => handover.policy.and(Policy {
+                is_strict: own.is_strict,
+                forbids_leaks: own.forbids_leaks,
+                ..Policy::default()
+            }),
+            _ => own,
+        }
     }
 }

@@ -8,7 +8,7 @@ fn panic(incidents: &Incidents, line: usize) {
 }
 
 fn lines(incidents: &Incidents) -> Vec<String> {
-    incidents.settle(|_| false).iter().map(ToString::to_string).collect()
+    incidents.settle(Context::Test, |_| false).iter().map(ToString::to_string).collect()
 }
 
 #[test]
@@ -35,20 +35,23 @@ fn a_flood_of_received_panics_neither_fills_the_memory_nor_hides_another_panic()
 #[test]
 fn a_shared_policy_applies_only_to_the_time_of_its_test() {
     let group = Incidents::new(Policy::default());
+    group.opened();
     panic(&group, 1);
     let since = group.list.lock().entries[0].added + std::time::Duration::from_nanos(1);
     while Instant::now() < since {}
     panic(&group, 2);
-    group.share("writes", since, Policy::default().allowing(&[Warning::Panic]));
+    group.share(since, |_, _| {
+        Some(User { test: "writes".into(), policy: Policy::default().allowing(&[Warning::Panic]) })
+    });
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
 }
 
 #[test]
 fn a_broken_wait_excuses_no_other_panic_of_a_peer_after_its_test_has_ended() {
     let incidents = Incidents::new(Policy::default());
-    incidents.break_wait("kv", "the scope has ended".to_owned());
+    incidents.break_wait("kv");
     panic(&incidents, 1);
-    incidents.hand_over(Policy::default());
+    incidents.hand_over(Handover { at: Instant::now(), policy: Policy::default(), shared: Vec::new() });
     let ended = Instant::now();
     while Instant::now() == ended {}
     panic(&incidents, 2);

@@ -152,11 +152,50 @@ fn reading_the_output_of_a_tool_softens_its_exit_status_but_no_crash() {
 }
 
 #[test]
-fn after_the_guard_of_another_server_only_a_trap_fails() {
+fn after_the_guard_of_another_server_only_a_crash_signal_fails() {
     let after = |ending| verdict(End { follows_teardown: true, ..end(&ending) });
     let followers = [unasked(Reason::Exited(1)), announced(unasked(Reason::Exited(101)))];
     assert_eq!(followers.map(after), [Judgement::Warns(Concern::InTeardown); 2]);
     assert_eq!([Reason::Exited(0), SEGFAULT].map(unasked).map(after), [Judgement::Asked, FAILS]);
+    assert_eq!([ABORTED, Reason::Exited(134)].map(unasked).map(after), [FAILS; 2]);
+}
+
+#[test]
+fn no_strict_verdict_depends_on_a_guard() {
+    let strict = Policy { is_strict: true, ..Policy::default() };
+    for policy in [strict, strict.allowing(&[Warning::Stop]), strict.allowing(&[Warning::Exit])] {
+        for ending in [Reason::Exited(0), Reason::Exited(1), ABORTED].map(unasked) {
+            let with =
+                |follows_teardown| judge(Facts::End(End { follows_teardown, ..end(&ending) }), Context::Test, policy);
+            assert_eq!(with(true), with(false), "{ending:?} {policy:?}");
+        }
+    }
+}
+
+#[test]
+fn one_user_never_silences_an_incident_for_another() {
+    let (usual, segfault, concern) = (Policy::default(), unasked(SEGFAULT), Concern::Other(Warning::Panic));
+    let (strict, allows) = (Policy { is_strict: true, ..usual }, usual.allowing(&[Warning::Panic]));
+    let ignores = Policy { crashes: Crashes::Ignore, ..usual };
+    let (crash, panic) = (Facts::End(end(&segfault)), Facts::Other(concern));
+    let excused = (Judgement::Warns(concern), Some(DecidedBy::Excusing("1".into())));
+    // Each row has the policy of the owner, and then those of the users.
+    let rows: [(_, _, &[_], _); 9] = [
+        (crash, usual, &[], (FAILS, None)),
+        (crash, usual, &[ignores], (Judgement::Asked, None)),
+        (crash, usual, &[ignores, usual], (FAILS, None)),
+        (crash, ignores, &[usual], (Judgement::Asked, None)),
+        (panic, strict, &[allows, allows], (Judgement::Asked, None)),
+        (panic, strict, &[usual, allows], excused.clone()),
+        (panic, usual, &[strict, allows], excused),
+        (panic, usual, &[usual, strict], (Judgement::Fails(Some(concern)), Some(DecidedBy::Strict("1".into())))),
+        (panic, allows, &[strict], (Judgement::Asked, None)),
+    ];
+    for (facts, owner, policies, expected) in rows {
+        let user = |(at, policy): (usize, &Policy)| User { test: at.to_string().into(), policy: *policy };
+        let users: Vec<_> = policies.iter().enumerate().map(user).collect();
+        assert_eq!(of_users(|policy| judge(facts, Context::Test, policy), owner, &users), expected, "{users:?}");
+    }
 }
 
 #[test]
@@ -233,6 +272,7 @@ fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
             is_received: false,
             is_fatal: true,
             follows_broken_barrier: false,
+            may_follow_broken_barrier: false,
             is_rust_panic: false,
             crashes: None,
         };

@@ -42,8 +42,16 @@ impl Done {
 fn live(random: &mut Xoshiro256PlusPlus) -> (Ending, Done) {
     let (grace, exit_after_link, usual_stops) = Default::default();
     let (boot_reports, is_graceful, unknown_end) = (random.random_range(0..2), random.random(), ending::KILLED);
-    let rules =
-        Rules { boot_reports, grace, is_graceful, usual_stops, exit_after_link, is_exit_slow: false, unknown_end };
+    let rules = Rules {
+        boot_reports,
+        grace,
+        is_graceful,
+        has_shutdown: true,
+        usual_stops,
+        exit_after_link,
+        is_exit_slow: false,
+        unknown_end,
+    };
     let (mut machine, mut done) = (StateMachine::new(rules), Done::default());
     loop {
         let conditions = [Condition::Suspect, Condition::Unknown, Condition::Ending, Condition::InCrashHandler(11)];

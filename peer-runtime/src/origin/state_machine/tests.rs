@@ -18,6 +18,7 @@ fn booting(boot_reports: u8) -> StateMachine {
         boot_reports,
         grace: GRACE,
         is_graceful: true,
+        has_shutdown: true,
         usual_stops: Vec::new(),
         exit_after_link: Duration::from_secs(1),
         is_exit_slow: false,

@@ -1,10 +1,9 @@
-//! Finds functions of this ELF executable by their names, in its symbol table.
+//! Reads the symbol table and the constants of this ELF executable.
 //!
 //! Users build this crate without optimization, so the tables are searched by the C library, and not by a loop.
 
 use std::collections::BTreeMap;
 use std::mem::offset_of;
-use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::sync::LazyLock;
 
@@ -33,8 +32,7 @@ struct Table {
     names: &'static [u8],
     /// The difference between an address in memory and its value in the file.
     bias: usize,
-    #[cfg_attr(not(linux_backend), expect(dead_code, reason = "only the other back end redirects calls"))]
-    offset_table: Range<usize>,
+    constants: &'static [u8],
 }
 
 impl Table {
@@ -48,17 +46,14 @@ impl Table {
             (start != libc::MAP_FAILED).then(|| std::slice::from_raw_parts(start.cast(), size))?
         };
         let sections = Header::parse(image).ok()?.sections(NativeEndian, image).ok()?;
-        let table = sections.symbols(NativeEndian, image, SHT_SYMTAB).ok().filter(|table| !table.is_empty())?;
-        let names = sections.section(table.string_section()).ok()?.data(NativeEndian, image).ok()?;
-        let addresses = |name: &[u8]| {
-            let (_, section) = sections.section_by_name(NativeEndian, name)?;
-            let start = section.sh_addr(NativeEndian) as usize;
-            Some(start..start + section.sh_size(NativeEndian) as usize)
-        };
-        let bias = (&raw const __init_array_start).addr().wrapping_sub(addresses(b".init_array")?.start);
-        let Range { start, end } = addresses(b".got").unwrap_or_default();
-        let offset_table = start.wrapping_add(bias)..end.wrapping_add(bias);
-        Some(Self { symbols: table.symbols(), names, bias, offset_table })
+        let table = sections.symbols(NativeEndian, image, SHT_SYMTAB).ok()?;
+        // A stripped executable has no names.
+        let names = sections.section(table.string_section()).and_then(|it| it.data(NativeEndian, image));
+        let section = |name: &[u8]| Some(sections.section_by_name(NativeEndian, name)?.1);
+        let constructors = section(b".init_array")?.sh_addr(NativeEndian) as usize;
+        let bias = (&raw const __init_array_start).addr().wrapping_sub(constructors);
+        let constants = section(b".rodata")?.data(NativeEndian, image).ok()?;
+        Some(Self { symbols: table.symbols(), names: names.unwrap_or_default(), bias, constants })
     }
 
     /// The symbols that have `word` at the offset `field`.
@@ -68,18 +63,6 @@ impl Table {
         let next = move |from: usize| Some(from + find_word(&words[from..], word)?);
         let offsets = std::iter::successors(next(0), move |last| next(last + 1)).map(|at| at * size_of::<u32>());
         offsets.filter(move |at| at % size_of::<Symbol>() == field).map(|at| &symbols[at / size_of::<Symbol>()])
-    }
-
-    fn code_of(&self, part: &str) -> Vec<Range<usize>> {
-        let mut found = Vec::new();
-        for at in positions(self.names, part.as_bytes()) {
-            let name = self.names[..at].iter().rposition(|byte| *byte == 0).map_or(0, |zero| zero + 1);
-            for symbol in self.having(offset_of!(Symbol, st_name), name as u32) {
-                let start = self.bias.wrapping_add(symbol.st_value(NativeEndian) as usize);
-                found.push(start..start + symbol.st_size(NativeEndian) as usize);
-            }
-        }
-        found
     }
 
     fn name_at(&self, function: usize) -> Option<&'static [u8]> {
@@ -100,38 +83,9 @@ fn find_word(words: &[u32], word: u32) -> Option<usize> {
     (!found.is_null()).then(|| (found.addr() - words.as_ptr().addr()) / size_of::<u32>())
 }
 
-fn positions<'a>(bytes: &'a [u8], part: &'a [u8]) -> impl Iterator<Item = usize> + 'a {
-    std::iter::successors(find(bytes, part), move |last| Some(last + 1 + find(&bytes[last + 1..], part)?))
-}
-
-/// A set of functions of this executable, selected by name.
-#[derive(Debug)]
-pub struct Functions(Vec<Range<usize>>);
-
-impl Functions {
-    /// The functions whose mangled names contain one of `parts`.
-    pub fn named(parts: &'static [&'static str]) -> Self {
-        Self(TABLE.iter().flat_map(|table| parts.iter().flat_map(|part| table.code_of(part))).collect())
-    }
-
-    /// Whether the executable is known to have at least one matching function.
-    pub fn exist(&self) -> bool {
-        !self.0.is_empty()
-    }
-
-    pub fn contain(&self, address: usize) -> bool {
-        self.0.iter().any(|code| code.contains(&address))
-    }
-
-    /// Returns the function's entry in the global offset table, and the function. Returns `None` if there are several
-    /// such functions, or if the code calls the function directly.
-    #[cfg(linux_backend)]
-    pub(in crate::os) fn slot(&self) -> Option<(usize, usize)> {
-        let [code] = &self.0[..] else { return None };
-        let mut slots = TABLE.as_ref()?.offset_table.clone().step_by(size_of::<usize>());
-        // SAFETY: the loader has mapped the section, which consists of aligned addresses.
-        slots.find(|slot| unsafe { (*slot as *const usize).read_volatile() } == code.start).zip(Some(code.start))
-    }
+/// Whether `text` is among the constants of this executable.
+pub fn has_constant(text: &str) -> bool {
+    TABLE.as_ref().is_some_and(|table| find(table.constants, text.as_bytes()).is_some())
 }
 
 /// Whether the mangled name of one of these functions contains one of `parts`.

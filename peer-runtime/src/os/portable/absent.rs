@@ -38,14 +38,6 @@ pub fn written_files(_: u32) -> Vec<(u32, PathBuf, PathBuf)> {
     Vec::new()
 }
 
-pub fn observe_tests(_: fn(std::fmt::Arguments<'_>, fn(std::fmt::Arguments<'_>)), _: fn()) -> bool {
-    false
-}
-
-pub fn observes_errors() -> bool {
-    false
-}
-
 pub fn stderr_of(_: u32) -> Option<std::fs::File> {
     None
 }

@@ -41,7 +41,7 @@ static RUNNER: OnceLock<u32> = OnceLock::new();
 /// when that runner ends. This function runs before `main`.
 pub fn run_by(parent: u32) {
     if RUNNERS.contains(&&*processes::name(parent)) {
-        let _ = RUNNER.set(parent); // Cannot fail, because this function is called only once.
+        RUNNER.get_or_init(|| parent);
     }
 }
 

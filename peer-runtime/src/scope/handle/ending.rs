@@ -12,6 +12,7 @@ use peer_base::util::timeouts::{Deadline, UNLIMITED};
 use super::Scope;
 use crate::origin::{self, Incarnation, Peer};
 use crate::process::host::HostLease;
+use crate::scope::stop_order;
 
 /// How long an ending scope waits for its linked peers to exit, in addition to the longest grace period of their
 /// shutdown policies.
@@ -74,49 +75,53 @@ impl Scope {
         }
     }
 
-    /// Ends the scope: stops all linked peers according to their shutdown policies, and waits until they are gone. Any
-    /// other peers that are paused are resumed.
-    pub async fn end(&self, why: &str) {
-        self.end_before(why, Box::pin(std::future::pending())).await;
+    /// Stops the linked peers of these scopes, which end for the reason `why`. Without a reason, the executable is exiting,
+    /// and all peers stop.
+    pub(in crate::scope) async fn stop(scopes: &[&Self], why: Option<&str>, too_late: &mut TooLate<'_>) {
+        Self::prepare_stop(scopes, why.is_none(), too_late).await;
+        for scope in scopes {
+            match why {
+                Some(why) => scope.close(why).await,
+                None => scope.incidents().begin_last_stop(),
+            }
+            // A peer may need another one in order to stop.
+            for peer in scope.0.peers.all() {
+                peer.current().undo_pause().await;
+            }
+        }
+        let peers: Vec<_> = scopes.iter().flat_map(|scope| scope.0.peers.with_starts(why.is_none())).collect();
+        peers.iter().for_each(|(peer, _)| peer.handle.before_final_stop());
+        for together in stop_order::steps(peers) {
+            stop_together(&together, too_late).await;
+        }
+        for scope in scopes {
+            // Any start that outlasts this deadline fails, because the scope has ended.
+            unless_too_late(too_late, io_thread::within(Deadline::after(SCOPE_END), scope.0.peers.started())).await;
+            leave_hosts(scope.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down())).await;
+            scope.0.console.flush();
+            if !scope.is_needed() {
+                scope.0.resources.ports.give_back();
+            }
+        }
     }
 
-    /// Ends the scope, and kills the peers that are not gone when `too_late` completes.
-    pub(in crate::scope) async fn end_before(&self, why: &str, too_late: TooLate<'_>) {
-        let too_late = Self::prepare_stop(&[self], false, too_late).await;
+    /// Refuses further starts, fails all waits, and heals the network.
+    async fn close(&self, why: &str) {
         // If the scope is ended more than once, the first reason is kept.
-        let (linked, others) = self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
+        self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&self.text_of_end());
         let nodes = self.0.peers.nodes();
         let names = nodes.iter().map(|node| &*node.identity.name);
         names
             .filter(|name| !self.0.barriers.waits_of(name).is_empty())
-            .for_each(|name| self.incidents().break_wait(name, self.text_of_end()));
+            .for_each(|name| self.incidents().break_wait(name));
         self.0.barriers.close(&format!("{}: {why}", self.text_of_end()));
         self.network().heal_at_end().await;
-        for peer in others {
-            peer.current().undo_pause().await;
-        }
-        self.stop(linked, too_late).await;
-        if !self.is_needed() {
-            self.0.resources.ports.give_back();
-        }
-    }
-
-    /// Prepares the stop of all peers of these scopes. It begins for all of them at once, because the peers of one scope
-    /// may depend on those of another.
-    pub async fn prepare_last_stop(scopes: &[&Self]) {
-        drop(Self::prepare_stop(scopes, true, Box::pin(std::future::pending())).await);
-        scopes.iter().for_each(|scope| scope.incidents().begin_last_stop());
-    }
-
-    /// Stops all peers, including those that were to outlive the scope.
-    pub(in crate::scope) async fn stop_survivors(&self) {
-        self.stop(self.0.peers.all(), Box::pin(std::future::pending())).await;
     }
 
     /// Prepares one stop of the peers of these scopes. It lets the crashes that have begun run their course, so that the
-    /// stop neither hides them nor takes the blame. Returns `too_late`, or a replacement if it has completed.
-    async fn prepare_stop<'a>(scopes: &[&Self], with_survivors: bool, mut too_late: TooLate<'a>) -> TooLate<'a> {
+    /// stop neither hides them nor takes the blame.
+    async fn prepare_stop(scopes: &[&Self], with_survivors: bool, too_late: &mut TooLate<'_>) {
         // First ask which peers are exiting, and only then read the clock. The query skips peers that are already down.
         // If the clock were read first, a peer could go down between the two steps. It would be missing from `ending`
         // although it exited after `since`, so its crash would be blamed on the end of the scope.
@@ -125,7 +130,7 @@ impl Scope {
         for (scope, ending) in scopes.iter().zip(queries) {
             // The end of the scope did not cause the crashes of the peers that were already exiting, nor those of the
             // peers that outlive it.
-            let ending = unless_too_late(&mut too_late, ending).await.unwrap_or_default();
+            let ending = unless_too_late(too_late, ending).await.unwrap_or_default();
             let spared = scope.0.peers.survivors().into_iter().filter(|_| !with_survivors);
             let spared = spared.map(|peer| peer.current).inspect(|peer| scope.incidents().spare(&peer.identity.name));
             let others = ending.into_iter().chain(spared);
@@ -134,36 +139,20 @@ impl Scope {
         let stopping = || scopes.iter().flat_map(|scope| scope.0.peers.stopping(with_survivors));
         let running: Vec<_> = stopping().collect();
         let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
-        unless_too_late(&mut too_late, origin::come_to_rest(&peers)).await;
+        unless_too_late(too_late, origin::come_to_rest(&peers)).await;
         // From now on, the stop may explain what the peers print.
         stopping().for_each(|peer| peer.record_end_request());
-        too_late
     }
+}
 
-    /// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late`
-    /// completes.
-    async fn stop(&self, peers: Vec<Peer>, too_late: TooLate<'_>) {
-        let longest =
-            peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
-        let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
-        peers.iter().for_each(|peer| peer.current().life.end_with_scope());
-        let in_order = async {
-            // Wait for starts in progress. Any start that outlasts the deadline fails, because the scope has ended.
-            self.0.peers.started().await;
-            all_gone(&peers).await;
-        };
-        let gone = tokio::select! {
-            biased;
-            gone = io_thread::within(deadline, in_order) => gone,
-            () = too_late => None,
-        };
-        if gone.is_none() {
-            peers.iter().for_each(|peer| peer.current().life.abandon_with_scope());
-            all_gone(&peers).await;
-        }
-        let down = self.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down());
-        leave_hosts(down).await;
-        self.0.console.flush();
+/// Stops these peers according to their shutdown policies, and kills those that are not gone when `too_late` completes.
+async fn stop_together(peers: &[Peer], too_late: &mut TooLate<'_>) {
+    let longest = peers.iter().map(|peer| peer.current().identity.grace()).filter(|grace| *grace != UNLIMITED).max();
+    let deadline = Deadline::after(longest.unwrap_or_default().saturating_add(SCOPE_END));
+    peers.iter().for_each(|peer| peer.current().life.end_with_scope());
+    if unless_too_late(too_late, io_thread::within(deadline, all_gone(peers))).await.flatten().is_none() {
+        peers.iter().for_each(|peer| peer.current().life.abandon_with_scope());
+        all_gone(peers).await;
     }
 }
 

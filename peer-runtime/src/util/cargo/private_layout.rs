@@ -36,9 +36,10 @@ pub(super) fn hash_of_test(executable: &Path) -> Option<&str> {
     executable.file_name()?.to_str()?.strip_prefix(&name::of_program(executable))?.strip_prefix('-')
 }
 
-/// Whether this executable has a file name that cargo gives to test targets.
+/// Whether this executable has a file name that cargo gives to test targets, or rustdoc to doctests.
 pub fn has_name_of_test() -> bool {
-    hash_of_test(&name::own_path()).is_some()
+    let own = name::own_path();
+    hash_of_test(&own).is_some() || own.ends_with("rust_out")
 }
 
 /// Reads the fingerprint of a test executable, which is the only record of its features. A nextest archive has none.

@@ -10,6 +10,3 @@ pub const INITIALIZES_STATIC: &[&str] = &["4sync4once", "9once_cell"];
 
 /// Parts of the messages with which `thread::scope` and an unwrapped `join` pass on the panic of another thread.
 pub const PASSES_PANIC_ON: &[&str] = &["a scoped thread panicked", "Any { .. }"];
-
-/// What `anyhow` prints between an error and its backtrace.
-pub const BACKTRACE_OF_ERROR: &str = "\n\nStack backtrace:\n";

@@ -21,7 +21,7 @@ pub(super) unsafe fn segment(info: &libc::dl_phdr_info, kind: u32) -> Option<Ran
 ///
 /// # Safety
 /// `slot` is the address of an entry of the table, and `function` has the type of the function in that entry.
-pub unsafe fn write_slot(slot: usize, function: usize) -> bool {
+pub(super) unsafe fn write_slot(slot: usize, function: usize) -> bool {
     unsafe extern "C" fn first(info: *mut libc::dl_phdr_info, _: usize, found: *mut c_void) -> c_int {
         // SAFETY: the loader passes a valid `info`, and `found` is the pointer that `write_slot` passed to it.
         unsafe { *found.cast() = segment(&*info, libc::PT_GNU_RELRO).unwrap_or_default() };

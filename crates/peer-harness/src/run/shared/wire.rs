@@ -22,8 +22,8 @@ pub(crate) enum Request {
     /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
     /// delay of the request does not hide its first events.
     Diagnose { problem: Problem, began: SystemTime, ago: Duration },
-    /// A test has ended with this policy. The reply is `()`.
-    Share { test: String, began: SystemTime, policy: Policy },
+    /// A test has ended with this policy. The reply is an `Option<Remote>` with the crashes that fail the test.
+    Check { test: String, began: SystemTime, policy: Policy },
     /// The last request. The reply is [`Closed`].
     Close(Closing),
 }
@@ -32,6 +32,8 @@ pub(crate) enum Request {
 pub(crate) struct Closing {
     pub(crate) tests: Vec<String>,
     pub(crate) has_failed: bool,
+    /// Whether these tests will come again if they have failed.
+    pub(crate) may_retry: bool,
     /// Whether the client knows that no other test will come.
     pub(crate) is_last: bool,
 }
@@ -67,4 +69,18 @@ pub(crate) fn receive<T: DeserializeOwned>(mut stream: &UnixStream) -> io::Resul
     stream.read_exact(&mut length)?;
     stream.take(u64::from_le_bytes(length)).read_to_end(&mut bytes)?;
     codec::from_postcard(&bytes).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_problem_keeps_its_variant() {
+        let (client, host) = UnixStream::pair().unwrap();
+        for problem in [Problem::error("no"), Problem::Skipped("no".into()), Problem::NotRun("no".into())] {
+            send(&client, &problem).unwrap();
+            assert_eq!(format!("{:?}", receive::<Problem>(&host).unwrap()), format!("{problem:?}"));
+        }
+    }
 }

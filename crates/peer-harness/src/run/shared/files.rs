@@ -1,0 +1,59 @@
+//! The files through which the processes of a run find a shared fixture, and remember its failures.
+
+use std::ffi::OsString;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use peer_base::util::name;
+use peer_node::api::codec;
+use peer_runtime::os::processes::Seen;
+use peer_runtime::process::run::Run;
+use peer_runtime::resources::user_dir;
+
+use super::wire::Failures;
+use crate::runner;
+
+/// The beginning of the names of the files. The pid of the run follows it.
+const PREFIX: &str = "fixture-";
+
+fn path(init: &str, test: Option<&str>) -> PathBuf {
+    let (Run { pid, id }, mut hasher) = (Run::own(), DefaultHasher::new());
+    (id, runner::iteration(), name::own_path(), init, test).hash(&mut hasher);
+    user_dir::path().join(format!("{PREFIX}{pid}-{:016x}", hasher.finish()))
+}
+
+/// The socket of the host that runs the hook `init` for this run.
+pub(crate) fn socket(init: &str) -> PathBuf {
+    path(init, None)
+}
+
+/// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the run with it.
+pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &Failures) -> io::Result<()> {
+    fs::write(path(init, Some(test)), codec::encoded(failures))
+}
+
+/// Returns the failures that an earlier attempt of `test` has kept.
+pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
+    let path = path(init, Some(test));
+    let bytes = fs::read(&path).ok()?;
+    if !runner::may_retry() {
+        // Otherwise a later run removes the file.
+        let _ = fs::remove_file(path);
+    }
+    codec::from_postcard(&bytes).ok()
+}
+
+/// Removes the files of runs that have ended. Until then, the socket of a killed host tells the run's tests of the loss.
+pub(super) fn remove_stale(directory: &Path) {
+    let run_of = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok();
+    let has_ended = |name: OsString| name.to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none());
+    let all = fs::read_dir(directory).into_iter().flatten().flatten();
+    for socket in all.filter(|entry| has_ended(entry.file_name())) {
+        if UnixStream::connect(socket.path()).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+            // A socket that cannot be removed does no harm.
+            let _ = fs::remove_file(socket.path());
+        }
+    }
+}
