@@ -6,6 +6,7 @@
 mod answers;
 mod book;
 mod faults;
+mod formats;
 mod healthy;
 mod matrix;
 mod scenario;

@@ -9,7 +9,7 @@ use peer::prelude::*;
 use support::installed::installed;
 use support::{DEADLINE, Folder, root, run, scratch};
 
-fn source(name: &str) -> PathBuf {
+pub(crate) fn source(name: &str) -> PathBuf {
     root().join("tests/incidents/servers").join(name)
 }
 

@@ -15,6 +15,9 @@ public class Victim {
     }
 
     public static void main(String[] arguments) throws Exception {
+        if (arguments[0].equals("allocate")) {
+            System.out.println(new byte[1 << 30].length);
+        }
         System.out.println("ready");
         Socket test = new Socket("127.0.0.1", Integer.parseInt(arguments[0]));
         int way = test.getInputStream().read();

@@ -5,7 +5,24 @@ use peer_report::foreign::{logged_panic, printed_panic};
 
 use super::report::Fate::{Ends, MayEnd, Survives};
 use super::report::Kind::{Abort, Child, Exception, Panic, Sanitizer};
-use super::report::{Fate, Kind, Report};
+use super::report::{Fate, Kind, OUT_OF_HEAP, Report};
+
+/// The names of the crash signals, without `SIG`.
+const SIGNALS: [&str; 7] = ["SEGV", "ABRT", "BUS", "ILL", "FPE", "TRAP", "SYS"];
+/// The functions with whose names glibc begins the messages of its heap checks.
+const HEAP_FUNCTIONS: [&str; 9] = [
+    "free",
+    "malloc",
+    "realloc",
+    "munmap_chunk",
+    "mremap_chunk",
+    "malloc_consolidate",
+    "tcache_thread_shutdown",
+    "int_mallinfo",
+    "__malloc_info",
+];
+/// The width to which bash pads the description of a signal.
+const BASH_COLUMN: usize = 24;
 
 /// What the lines after the first one add to a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +36,8 @@ pub(super) enum Rest {
     Traceback,
     /// A line that begins with `SUMMARY: ` has the message, with the source location.
     Summary,
-    /// Healthy servers print such lines, too. The report counts only if a line with this beginning follows soon.
+    /// Healthy servers print such lines, too. The report counts only if a line with this beginning follows soon. If
+    /// the first line has no message, the next line with text is the message.
     Proof(&'static str),
 }
 
@@ -68,22 +86,23 @@ pub(super) const FORMATS: &[Format] = &[
         markers: &[" detected ***"],
         parse: |line| whole_if(line.before.starts_with("*** "), Abort, MayEnd, line),
     },
+    Format { markers: &["(): "], parse: |line| whole_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line) },
     Format {
-        markers: &["(): "],
-        parse: |line| {
-            whole_if(["free", "malloc", "realloc", "munmap_chunk"].contains(&line.before), Abort, MayEnd, line)
-        },
-    },
-    Format {
-        markers: &["double free or corruption", "terminate called "],
+        markers: &[
+            "double free or corruption",
+            "corrupted double-linked list",
+            "corrupted size vs. prev_size",
+            "invalid fastbin entry",
+            "Fatal glibc error: ",
+            "terminate called ",
+        ],
         parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
     },
     // Go
+    Format { markers: &["panic: ", "fatal error: "], parse: go },
     Format {
-        markers: &["panic: ", "fatal error: ", "SIGSEGV: segmentation violation"],
-        parse: |line| {
-            line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
-        },
+        markers: &["SIG"],
+        parse: |line| line.after.split_once(": ").filter(|(name, _)| SIGNALS.contains(name)).and_then(|_| go(line)),
     },
     Format { markers: &["http: panic serving "], parse: |line| whole_if(true, Exception, Survives, line) },
     // Java
@@ -101,6 +120,7 @@ pub(super) const FORMATS: &[Format] = &[
                 .then(|| (Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])), Rest::Nothing))
         },
     },
+    Format { markers: &[OUT_OF_HEAP], parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line) },
     // Python
     Format {
         markers: &["Traceback (most recent call last):"],
@@ -110,11 +130,20 @@ pub(super) const FORMATS: &[Format] = &[
         },
     },
     Format { markers: &["Fatal Python error: "], parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line) },
-    // Node.js, which prints its version when it exits for an error
+    // Node.js, which prints its version when it exits for an error. It underlines the source line, and then shows
+    // whatever was thrown.
     Format {
-        markers: &["Error: ", "Error [", "UnhandledPromiseRejection: "],
+        markers: &["^"],
         parse: |line| {
-            let is_class = line.before.chars().all(|c| c.is_ascii_alphanumeric());
+            let is_underline = line.whole.trim_start().bytes().all(|byte| byte == b'^');
+            is_underline.then(|| (Report::new(Exception, MayEnd, ""), Rest::Proof("Node.js v")))
+        },
+    },
+    // The long lines of minified code get no underline.
+    Format {
+        markers: &["Error: ", "Error ["],
+        parse: |line| {
+            let is_class = line.before.trim_start_matches('[').chars().all(|c| c.is_ascii_alphanumeric());
             is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("Node.js v")))
         },
     },
@@ -124,9 +153,22 @@ pub(super) const FORMATS: &[Format] = &[
             Some((Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"), Rest::Proof("Node.js v")))
         },
     },
-    // Shells
     Format {
-        markers: &["Segmentation fault", "Aborted", "Bus error", "Illegal instruction", "Floating point exception"],
+        markers: &["Allocation failed - "],
+        parse: |line| whole_if(line.before.starts_with("FATAL ERROR: "), Abort, MayEnd, line),
+    },
+    // Shells, which print the C library's description of a crash signal. The last one is musl's for SIGFPE.
+    Format {
+        markers: &[
+            "Segmentation fault",
+            "Aborted",
+            "Bus error",
+            "Illegal instruction",
+            "Floating point exception",
+            "Trace/breakpoint trap",
+            "Bad system call",
+            "Arithmetic exception",
+        ],
         parse: shell,
     },
     // PostgreSQL and redis; nginx; the `ExitStatus` of Rust
@@ -135,6 +177,10 @@ pub(super) const FORMATS: &[Format] = &[
 
 fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: Line<'_>) -> Option<(Report, Rest)> {
     is_it.then(|| (Report::new(kind, fate, line.whole), Rest::Nothing))
+}
+
+fn go(line: Line<'_>) -> Option<(Report, Rest)> {
+    line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
 }
 
 fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
@@ -148,9 +194,11 @@ fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
     Some((report, if message.is_some() { Rest::Nothing } else { Rest::Message }))
 }
 
-/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`.
+/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With `log_exe_name`, the name
+/// of the executable comes first: `==kv==4711==ERROR: ..`.
 fn sanitizer(Line { whole, before, .. }: Line<'_>) -> Option<(Report, Rest)> {
-    let (pid, rest) = whole.strip_prefix("==").and_then(|rest| rest.split_once("==")).unwrap_or(("", whole));
+    let (header, rest) = whole.split_at(before.rfind("==").filter(|_| before.starts_with("==")).map_or(0, |at| at + 2));
+    let pid = header.rsplit("==").nth(1).unwrap_or_default();
     let (level, message) = rest.split_once(": ")?;
     let fate = match (pid.parse(), level) {
         // A process checks for leaks when it is exiting anyway.
@@ -171,7 +219,9 @@ fn is_source_location(text: &str) -> bool {
 fn shell(line: Line<'_>) -> Option<(Report, Rest)> {
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
     let pid = line.before.strip_suffix(' ').and_then(|before| before.rsplit_once(": "));
-    let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && line.after.starts_with("  ");
+    let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
+    let is_column = line.after.starts_with("  ") || fills_column && line.before.contains(": line ");
+    let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && is_column;
     whole_if(is_dash || is_bash, Child, Survives, line)
 }
 

@@ -184,6 +184,10 @@ impl Open {
                 found(Found::New(report.clone()));
                 return true;
             }
+            Stage::Awaiting(Rest::Proof(_)) if report.message.is_empty() => {
+                report.set_message(line);
+                return false;
+            }
             // Only an exception that has reached the outermost code of the program ends it.
             Stage::Awaiting(Rest::Traceback) if line.starts_with(' ') => {
                 let is_outermost = line.ends_with("in <module>") || line.ends_with("in _run_module_as_main");

@@ -9,6 +9,8 @@ use peer_base::util::truncate;
 const LONGEST: usize = 300;
 /// The source file that the standard library's own follow-up panics report as their location.
 const PANICKING: &str = "core/src/panicking.rs";
+/// What a JVM with `-XX:+ExitOnOutOfMemoryError` prints before it exits with status 3.
+pub(super) const OUT_OF_HEAP: &str = "Terminating due to java.lang.OutOfMemoryError";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Kind {
@@ -67,6 +69,7 @@ impl Report {
         match self.kind {
             Kind::Panic => is_abort || *exit == Reason::Exited(101),
             Kind::Exception | Kind::Sanitizer if self.fate == Fate::Survives => false,
+            Kind::Exception if self.message.starts_with(OUT_OF_HEAP) => *exit == Reason::Exited(3),
             Kind::Exception => is_abort || matches!(exit, Reason::Exited(1 | 2)),
             Kind::Sanitizer => is_abort || matches!(exit, Reason::Exited(1..)),
             Kind::Abort | Kind::Child => exit.shows_crash_signal(),
