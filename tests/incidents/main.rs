@@ -5,6 +5,7 @@
 
 mod answers;
 mod book;
+mod explanations;
 mod faults;
 mod formats;
 mod healthy;

@@ -246,7 +246,9 @@ impl Peer {
 /// Builds the error that `operation` returns when the peer is down or stopping.
 fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
     let (reason, what) = match status.state {
-        PeerState::Down(reason) => (Some(reason.clone()), format!("the node is already down: {reason}")),
+        PeerState::Down(reason) => {
+            (Some(reason.clone()), format!("the node is already down: {}", peer.explain(&reason)))
+        }
         _ => (None, "the node is already stopping; call `gone()` to wait until the node is down".to_owned()),
     };
     peer.error(ErrorKind::NoProcess(reason), operation, what)
@@ -270,7 +272,7 @@ async fn went_down(peer: &Incarnation, operation: &str) -> Error {
         Some(Cause::Requested | Cause::FailedStop | Cause::UnusualStop) => "was ended",
         _ => "went down by itself",
     };
-    let what = format!("the node {by} first: {reason}");
+    let what = format!("the node {by} first: {}", peer.explain(&reason));
     peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
 }
 

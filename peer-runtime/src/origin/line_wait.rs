@@ -247,7 +247,7 @@ async fn wait(
         Err(Miss::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
         Err(Miss::Down(reason)) => {
             peer.observe(Observation::Error);
-            let what = format!("the node went down first: {reason}");
+            let what = format!("the node went down first: {}", peer.explain(&reason));
             (ErrorKind::NoProcess(Some(reason)), what)
         }
         Err(Miss::TimedOut) => {
