@@ -102,9 +102,16 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     let duration = match text.trim().parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
         // Convert to lower case first, since humantime reads an upper-case `M` as months.
-        Err(_) => humantime::parse_duration(&text.to_lowercase()).ok(),
+        Err(_) => time_with_units(&text.to_lowercase()),
     };
     duration.filter(|duration| !duration.is_zero()).ok_or_else(|| "a time such as 90s, 1m30s or off".to_owned())
+}
+
+/// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their sum overflows.
+pub fn time_with_units(text: &str) -> Option<Duration> {
+    let terms = text.trim_end().as_bytes().chunk_by(|a, b| !a.is_ascii_alphabetic() || b.is_ascii_alphabetic());
+    let times = terms.map(|term| humantime::parse_duration(str::from_utf8(term).ok()?).ok());
+    times.reduce(|sum, time| sum?.checked_add(time?))?
 }
 
 #[cfg(test)]
@@ -125,7 +132,9 @@ mod tests {
 
     #[test]
     fn other_values_are_refused() {
-        for text in ["maybe", "-1", "nan", "inf", "1,5", "0.0", "0s", "99999999999999999h"] {
+        for text in
+            ["maybe", "-1", "nan", "inf", "1,5", "0.0", "0s", "99999999999999999h", "18446744073709551615s 1000ms"]
+        {
             assert!(switch(text).is_err() && factor(text).is_err() && duration(text).is_err(), "{text}");
         }
         assert_eq!(number("9", 1..=8), Err("a whole number from 1 to 8".to_owned()));

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peer_base::util::truncate;
+use peer_base::util::{setting, truncate};
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::schedule::{
@@ -264,7 +264,7 @@ fn unlimited_time(text: &str) -> Result<Duration, String> {
 
 fn duration(text: &str) -> Option<Duration> {
     // Accept both the micro sign and the Greek letter mu.
-    humantime::parse_duration(&text.replace(['\u{b5}', '\u{3bc}'], "u")).ok()
+    setting::time_with_units(&text.replace(['\u{b5}', '\u{3bc}'], "u"))
 }
 
 fn limited(time: Duration) -> Result<Duration, String> {
@@ -502,6 +502,7 @@ mod tests {
             ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),
+            ("1.5s", "18446744073709551615s 1000ms", "line 2, `wait 18446744073709551615s 1000ms`: "),
             ("1.5s", "8days", "line 2, `wait 8days`: the duration exceeds"),
             ("kill", "kil", "line 3, `kil 0,2 for 2s`: a line must begin"),
             ("kill 0,2", "partition 0 1,2", "line 3, `partition 0 1,2 for 2s`: the target must be one list"),
