@@ -79,6 +79,22 @@ async fn node_js() -> peer::Result {
     lives(listening(installed("node", "nodejs"), &["-e", script])?).await
 }
 
+/// The pool's resource tracker begins to exit only when the server has exited.
+#[peer_test(strict, timetrap = "2m")]
+async fn python_with_a_pool() -> peer::Result {
+    let script = "import multiprocessing, signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+pool = multiprocessing.get_context('spawn').Pool(1)
+print('ready', pool.apply(abs, [1]), flush=True)
+signal.sigwait([signal.SIGUSR1])
+pool.close()
+pool.join()";
+    let options = StartOptions::new().program((installed("python3", "python3"), ["-c", script]));
+    let options = options.ready(Ready::Line("ready")).shutdown(Shutdown::Signal(Signal::Usr1, DEADLINE));
+    ct_peer!(options.wait_boot(WaitBoot::For(DEADLINE))).await?;
+    Ok(())
+}
+
 #[peer_test(strict)]
 async fn nodes_with_each_kind_of_stop() -> peer::Result {
     let graceful = Shutdown::Graceful(DEADLINE);

@@ -64,7 +64,7 @@ pub fn whole_tenths(duration: Duration) -> Duration {
     const TENTH: Duration = Duration::from_millis(100);
     TENTH.saturating_mul(u32::try_from(duration.as_millis() / TENTH.as_millis()).unwrap_or(u32::MAX))
 }
-/// The delay between the orderly exit of a process and the moment when the keeper kills its descendants.
+/// The delay between the orderly exit of a process and the moment when the keeper kills its idle descendants.
 pub const LEAVE: Duration = Duration::from_millis(100);
 /// The polling interval for conditions that have no notification. It is used in the keeper, and in a node that waits
 /// for its `main`.

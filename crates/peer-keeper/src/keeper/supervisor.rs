@@ -8,8 +8,10 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitId, WaitIdOptions, WaitOptions};
 
+mod grace;
 mod pausing;
 
+use self::grace::Grace;
 use super::origin_socket::{Descriptors, OriginSocket};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
@@ -17,7 +19,7 @@ use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
 use crate::wire::{CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
 use peer_base::diag::reason::Reason;
-use peer_base::util::timeouts::{Deadline, LEAVE, LOOK_AGAIN, UNLIMITED};
+use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, UNLIMITED};
 
 /// How long an exiting keeper waits for its guards, the child processes that remove containers, pods and jobs. A
 /// guard's own time-out is shorter.
@@ -29,9 +31,9 @@ const AT_ONCE: usize = 1000;
 struct Child {
     pid: u32,
     is_guard: bool,
-    /// Set once the child has exited. Holds the progress of killing the child's descendants, and the time at which the
+    /// Set once the child has exited. Holds the progress of killing the child's descendants, and the grace before the
     /// killing starts.
-    ending: Option<(SubtreeKill, Deadline)>,
+    ending: Option<(SubtreeKill, Grace)>,
     /// Set while a pause is in progress: its deadline, and the number of the request.
     pausing: Option<(Deadline, u32)>,
     /// The processes that a pause has stopped, by pid and start time.
@@ -172,10 +174,8 @@ impl Supervisor {
     }
 
     fn exited(&mut self, tag: ProcessTag, pid: u32, exit: Exit) -> io::Result<()> {
-        // If the child exited by itself rather than by a signal, give its descendants time to notice and exit too.
-        let grace = if matches!(exit, Exit::Status(_)) { LEAVE } else { Duration::ZERO };
-        let alone = self.inherited_from(Some(tag)).is_empty();
-        if alone {
+        let orphans = self.inherited_from(Some(tag));
+        if orphans.is_empty() {
             // Kill the process group before reaping the child, because until then the group id cannot be reused.
             kill_group(pid);
             self.reap(pid);
@@ -183,11 +183,14 @@ impl Supervisor {
             self.socket.queue(&event(tag, ProcessEvent::Exited(exit)));
             return self.is_gone(tag, Vec::new());
         }
+        // If the child exited by itself rather than by a signal, give its descendants time to notice and exit too.
+        let is_orderly = matches!(exit, Exit::Status(_));
+        let grace = Grace::new(if is_orderly { orphans } else { Vec::new() });
         if let Some(child) = self.children.get_mut(&tag) {
             child.pausing = None;
-            child.ending = Some((SubtreeKill::new(Some(pid)), Deadline::after(grace)));
+            child.ending = Some((SubtreeKill::new(Some(pid)), grace));
         }
-        if grace.is_zero() {
+        if !is_orderly {
             // Run one kill step before killing the process group. The step records the command lines of leaked
             // processes, which cannot be read after the kill.
             self.step(tag);
@@ -200,8 +203,8 @@ impl Supervisor {
     /// Performs one step of killing a child's descendants. Returns true if no descendants remain.
     fn step(&mut self, tag: ProcessTag) -> bool {
         let Some(child) = self.children.get_mut(&tag) else { return true };
-        let Some((mut ending, begins)) = child.ending.take() else { return true };
-        let done = if begins.left().is_zero() {
+        let Some((mut ending, mut grace)) = child.ending.take() else { return true };
+        let done = if grace.is_over() {
             let find = || {
                 self.stop_groups(Some(tag));
                 self.below(tag)
@@ -211,7 +214,7 @@ impl Supervisor {
             self.below(tag).is_empty()
         };
         if let Some(child) = self.children.get_mut(&tag) {
-            child.ending = Some((ending, begins));
+            child.ending = Some((ending, grace));
         }
         done
     }

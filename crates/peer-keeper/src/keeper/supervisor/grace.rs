@@ -1,0 +1,45 @@
+//! The time in which the descendants of a process may exit by themselves, before they are killed as leaks.
+
+use std::time::Duration;
+
+use peer_base::util::timeouts::{Deadline, LEAVE};
+
+use crate::os::processes;
+
+/// The grace for an orphan that is still running or waiting for a CPU, and so may be on its way out.
+const BUSY: Duration = Duration::from_secs(2);
+
+pub(super) struct Grace {
+    idle: Deadline,
+    busy: Deadline,
+    /// The orphans at the time of the exit. Later ones cannot extend the grace. Empty once it is over.
+    orphans: Vec<u32>,
+}
+
+impl Grace {
+    pub(super) fn new(orphans: Vec<u32>) -> Self {
+        Self { idle: Deadline::after(LEAVE), busy: Deadline::after(BUSY), orphans }
+    }
+
+    pub(super) fn is_over(&mut self) -> bool {
+        let is_busy = |pid: &u32| processes::busy(*pid).is_some();
+        if self.idle.left().is_zero() && (self.busy.left().is_zero() || !self.orphans.iter().any(is_busy)) {
+            self.orphans.clear();
+        }
+        self.orphans.is_empty()
+    }
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_busy_orphan_extends_the_grace_and_only_to_the_limit() {
+        let (passed, never) = (Deadline::after(Duration::ZERO), Deadline::at(None));
+        let is_over = |idle, busy, pid| Grace { idle, busy, orphans: vec![pid] }.is_over();
+        let (running, gone) = (std::process::id(), u32::MAX);
+        assert!(!is_over(never, never, gone) && is_over(passed, never, gone));
+        assert!(!is_over(passed, never, running) && is_over(passed, passed, running));
+    }
+}
