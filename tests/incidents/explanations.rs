@@ -1,7 +1,8 @@
 //! Errors and reports name what lies behind an incident.
 
 use peer::prelude::*;
-use support::{DEADLINE, says};
+use support::installed::installed;
+use support::{DEADLINE, driven, run, says};
 
 #[remote]
 fn crash() {
@@ -16,4 +17,30 @@ async fn each_error_about_a_crashed_node_has_the_source_line(nodes: Nodes) {
     for error in [wait.unwrap_err(), node.pause().await.unwrap_err(), node.stop().await.unwrap_err()] {
         says(error.to_string().lines().next().unwrap(), &["explanations.rs:"]);
     }
+}
+
+/// A server that expects JSON on each connection.
+fn json_server(port: u16) -> StartOptions {
+    let script = "import json, socketserver, sys
+serve = lambda client, *_: json.loads(client.recv(100))
+server = socketserver.TCPServer(('127.0.0.1', int(sys.argv[1])), serve)
+print('listening', flush=True)
+server.serve_forever()";
+    let options = StartOptions::new().program((installed("python3", "python3"), ["-c", script]));
+    options.args([port.to_string()]).wait_boot(WaitBoot::For(DEADLINE))
+}
+
+#[peer_test(strict)]
+#[ignore = "other tests run it"]
+async fn probed() -> peer::Result {
+    let port = free_port()?;
+    let server = ct_peer!(json_server(port).ready(Ready::Tcp(port))).await?;
+    server.wait_for_line("JSONDecodeError: ").timeout(DEADLINE).await?;
+    Ok(())
+}
+
+#[peer_test(timetrap = "2m")]
+fn the_report_of_an_exception_names_the_empty_connection_of_the_probe() {
+    installed("python3", "python3");
+    run(&mut driven!("probed")).failed().says(&["`Ready::Tcp` connected and sent nothing"]);
 }

@@ -27,6 +27,8 @@ pub(super) struct Announcements {
     streams: [(Reader, Option<Arc<PrintedCrash>>); 2],
     /// Whether the origin has requested the end of the process.
     is_asked: bool,
+    /// The first report, if it came before that request.
+    first: Option<Arc<PrintedCrash>>,
     /// The newest report, and whether it came before that request.
     newest: Option<(Arc<PrintedCrash>, bool)>,
     /// Whether the node began to halt before that request.
@@ -43,8 +45,8 @@ pub(super) struct Announcements {
 
 impl Announcements {
     pub(super) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
-        let (streams, is_asked, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
-        Self { node, pid, crashes, streams, is_asked, newest, has_halted, survived, panic, error_line, may_end }
+        let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
+        Self { node, pid, crashes, streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end }
     }
 
     /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun, or `None`
@@ -76,6 +78,9 @@ impl Announcements {
 
     fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
         let printed = Arc::new(PrintedCrash::new(Arc::clone(&self.node), self.crashes, report.clone()));
+        if !self.is_asked {
+            self.first.get_or_insert_with(|| Arc::clone(&printed));
+        }
         if !report.is_follow_up() {
             let previous = self.newest.replace((Arc::clone(&printed), !self.is_asked));
             let site = previous.and_then(|(previous, _)| previous.report()).map(|previous| previous.site());
@@ -118,6 +123,14 @@ impl Announcements {
     /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
     pub(super) fn may_be_panicking(&self) -> bool {
         self.panic.as_ref().is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
+    }
+
+    /// Whether the first report was a panic or an exception outside of a call, which the process has survived.
+    pub(super) fn has_survived_first_error(&self) -> bool {
+        let is_accounted_for =
+            |it: &PrintedCrash| it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire);
+        let first = self.first.as_ref().filter(|it| !is_accounted_for(it)).and_then(|it| it.report());
+        first.is_some_and(|report| matches!(report.kind, Kind::Panic | Kind::Exception))
     }
 
     pub(super) fn is_asked(&self) -> bool {

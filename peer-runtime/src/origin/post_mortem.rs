@@ -11,7 +11,7 @@ use super::address;
 use super::incarnation::Incarnation;
 use super::kind::{Dialect, PeerKind};
 use crate::api::ending::{Cause, Ending, KILLED};
-use crate::api::options::Exec;
+use crate::api::options::{Exec, ReadyCondition};
 
 const SEGFAULT: Reason = Reason::Killed(rustix::process::Signal::SEGV.as_raw());
 const OUT_OF_MEMORY: &str = "memory ran out, so the kernel probably killed it";
@@ -24,6 +24,7 @@ const UNHANDLED: &str = "no crash handler ran, which can happen after a stack ov
 /// `is_watched` is true if the peer has a crash handler that reports crashes to the origin.
 pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: bool) {
     let (site, kind, exit) = (&peer.crash_site, peer.identity.kind, &ending.exit);
+    mention_probe(peer);
     site.wait(BACKTRACE).await;
     // The exit status of a command-line tool is a normal result, so do not spend time reading debug information for it.
     let is_result = kind == PeerKind::Tool && exit.is_own_status();
@@ -38,6 +39,20 @@ pub(super) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
         (_, Reason::ConnectionClosed, PeerKind::Server) if !has_launcher => site.set_explanation(CLOSED),
         (_, &SEGFAULT, PeerKind::Node) if is_watched && !site.was_announced() => site.set_explanation(UNHANDLED),
         _ => {}
+    }
+}
+
+/// Notes the empty connection of the readiness probe, if the server's first error may be its reaction to that.
+fn mention_probe(peer: &Incarnation) {
+    let probe = match peer.identity.options.ready.as_ref().map(|ready| &ready.0) {
+        Some(ReadyCondition::Tcp(_)) => "Ready::Tcp",
+        Some(ReadyCondition::Unix(_)) => "Ready::Unix",
+        _ => return,
+    };
+    if peer.life.ready_at.get().is_some() && peer.console.announcements.lock().has_survived_first_error() {
+        peer.console.note(&format!(
+            "at the start, `{probe}` connected and sent nothing; if that caused the first error, write `Ready::Line`"
+        ));
     }
 }
 
