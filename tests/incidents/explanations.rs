@@ -44,3 +44,25 @@ fn the_report_of_an_exception_names_the_empty_connection_of_the_probe() {
     installed("python3", "python3");
     run(&mut driven!("probed")).failed().says(&["`Ready::Tcp` connected and sent nothing"]);
 }
+
+#[peer_test]
+#[ignore = "other tests run it"]
+fn holding_a_port() -> peer::Result {
+    let port = free_port()?;
+    let holder = peer::block_on(ct_peer!(json_server(port).ready(Ready::Line("listening"))))?;
+    let next = peer::scenario("next", DEADLINE, move || -> peer::Result {
+        for ready in [Ready::Line("listening"), Ready::Tcp(port)] {
+            let error = peer::block_on(ct_peer!(json_server(port).ready(ready))).unwrap_err();
+            says(error, &[holder.name(), "`explanations::holding_a_port`", "before the lock is released"]);
+        }
+        Ok(())
+    });
+    assert_eq!(next, peer::ScenarioResult::Passed);
+    Ok(())
+}
+
+#[peer_test(timetrap = "2m")]
+fn a_failed_start_names_the_peer_of_another_test_that_has_its_port() {
+    installed("python3", "python3");
+    run(&mut driven!("holding_a_port")).passed();
+}

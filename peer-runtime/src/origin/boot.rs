@@ -33,7 +33,7 @@ use super::life::Life;
 use super::link::Link;
 use super::location::Location;
 use super::peer::Peer;
-use super::readiness::Readiness;
+use super::readiness::{Readiness, port_holders};
 use super::state_machine::Request;
 use super::{erlang, own_files, resolve};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
@@ -253,6 +253,7 @@ pub(super) async fn begin(
         erlang,
         owner: launch_spec.owner.clone(),
     });
+    port_holders::add(launch_spec, &peer);
     if let Some(own_files::Kept { note, outdated }) = kept {
         peer.console.note(&note);
         if let Some(path) = outdated.filter(|_| is_restart) {

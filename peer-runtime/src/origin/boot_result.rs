@@ -47,6 +47,7 @@ impl BootWaiter {
         };
         let output = readiness.and_then(Readiness::undisturbed_output).unwrap_or_else(|| peer.console.last_lines());
         let error = failure.into_error().on(peer.identity.node()).output(output);
+        let error = readiness.and_then(|readiness| readiness.port_hint(peer)).into_iter().fold(error, Error::hint);
         peer.incidents().start_failed(&error);
         self.send(peer, Err(error));
     }

@@ -178,7 +178,7 @@ impl Console {
         self.newest(true)
     }
 
-    fn newest(&self, with_notes: bool) -> Tail {
+    pub(super) fn newest(&self, with_notes: bool) -> Tail {
         let (mut tail, mut range) =
             (Tail::default(), Some(self.end.lock()).map_or(0..0, |it| it.marks[0]..it.position));
         while !range.is_empty() {

@@ -39,6 +39,9 @@ pub trait Adopter: Owner {
 
     fn names(&self) -> &ScopedNames;
 
+    /// The name of the test or group, or `None` for the scope of a program.
+    fn test_name(&self) -> Option<&str>;
+
     /// Returns the path of the directory for the peer with this scoped name, without creating the directory. Returns
     /// `None` if the scope has ended.
     fn planned_dir(&self, name: &str) -> Option<PathBuf>;

@@ -32,6 +32,7 @@ mod findings;
 mod http;
 mod line;
 mod port;
+pub(super) mod port_holders;
 mod probe;
 mod protocol;
 mod schedule;
@@ -52,6 +53,8 @@ pub(super) struct Readiness {
     /// When the attempts began, on the clock of deadlines.
     begun: OnceLock<Instant>,
     undisturbed: OnceLock<String>,
+    /// The hint about a server of another test that had the same port when this start began.
+    port_holder: Option<String>,
 }
 
 impl Readiness {
@@ -67,9 +70,16 @@ impl Readiness {
             return Ok(None);
         }
         let mut attempts = Attempts::new(options, host.map(|host| &**host), request.current_dir.clone())?;
-        attempts.rule_out_earlier_server(host, owner.until_ended().as_mut()).await?;
+        let port_holder = port_holders::hint(launch_spec);
+        attempts.rule_out_earlier_server(host, port_holder.as_deref(), owner.until_ended().as_mut()).await?;
         let findings = Mutex::new(Findings::new(&attempts));
-        Ok(Some(Arc::new(Self { attempts, findings, begun: OnceLock::new(), undisturbed: OnceLock::new() })))
+        Ok(Some(Arc::new(Self {
+            attempts,
+            findings,
+            begun: OnceLock::new(),
+            undisturbed: OnceLock::new(),
+            port_holder,
+        })))
     }
 
     /// Attaches the pipes of the program, and begins to check whether it is ready.
@@ -234,6 +244,13 @@ impl Readiness {
     /// The last output before [`identify_protocol`](Self::identify_protocol) sent anything, if it did.
     pub(super) fn undisturbed_output(&self) -> Option<String> {
         self.undisturbed.get().cloned()
+    }
+
+    /// Returns the hint about another test's server, if the program has printed that its address is in use.
+    pub(super) fn port_hint(&self, peer: &Incarnation) -> Option<&str> {
+        let hint = self.port_holder.as_deref()?;
+        let output = peer.console.newest(false).text().to_lowercase();
+        ["already in use", "address in use"].iter().any(|words| output.contains(words)).then_some(hint)
     }
 
     pub(super) fn phase(&self) -> BootPhase {

@@ -103,6 +103,10 @@ impl Adopter for Scope {
         self.network().place(options)
     }
 
+    fn test_name(&self) -> Option<&str> {
+        self.is_test().then(|| self.name())
+    }
+
     fn names(&self) -> &ScopedNames {
         &self.0.names
     }

@@ -70,9 +70,11 @@ impl Attempts {
     /// the program.
     ///
     /// A probe or a closure cannot tell which server has answered it, so a leftover server would pass for the new one.
+    /// `holder` is the hint that names that server, if it is known.
     pub(super) async fn rule_out_earlier_server(
         &mut self,
         host: Option<&Arc<HostConnection>>,
+        holder: Option<&str>,
         interrupt: Interrupt<'_>,
     ) -> Result<(), Error> {
         let (options, from) = (&self.options, self.options.endpoint());
@@ -81,7 +83,7 @@ impl Attempts {
         };
         let taken = |at: &dyn fmt::Debug, other: &str| {
             let hint = format!("stop that process, or give the program {other}");
-            refuse(format!("another process already listens on {at:?}"), &hint)
+            refuse(format!("another process already listens on {at:?}"), holder.unwrap_or(&hint))
         };
         let limit = self.boot_limit().min(PATIENCE);
         let interrupt = pin!(async { io_thread::within(Deadline::after(limit), interrupt).await.unwrap_or_default() });
@@ -124,8 +126,10 @@ impl Attempts {
             ReadyStatus::Ready | ReadyStatus::Unclear(_) => refuse(
                 "the readiness check succeeds before the program has started, so it may be reaching an earlier server"
                     .to_owned(),
-                "stop that server, or give the program a free port; the `ready` check must not succeed while your \
-                 program is not running",
+                holder.unwrap_or(
+                    "stop that server, or give the program a free port; the `ready` check must not succeed while your \
+                     program is not running",
+                ),
             ),
             ReadyStatus::Never { problem, hint } => refuse(problem, hint),
             ReadyStatus::NotYet(_) | ReadyStatus::Ended => Ok(()),
