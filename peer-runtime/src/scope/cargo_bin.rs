@@ -1,7 +1,8 @@
 //! Builds a program of the workspace, once for each test run.
 //!
-//! Cargo links the latest build of a binary to one path, whatever its features. So this module links each result into a
-//! folder that is named after the build's arguments, and records there which run has built it.
+//! Cargo links the latest build of a binary to one path, whatever its features. So the builds have a target directory
+//! apart from that of the run, and this module links each result into a folder that is named after the build's
+//! arguments.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -16,16 +17,13 @@ use peer_base::util::threads;
 use peer_node::diag::error::{Error, ErrorKind};
 use rustix::fs::{FlockOperation, flock};
 
-use super::current;
+use super::time_off::BUILDS;
 use crate::api::options::Exec;
 use crate::origin::build;
-use crate::os::processes;
+use crate::os::processes::{self, Seen};
 use crate::process::client::{self, Output, SpawnRequest, Stdin};
 use crate::process::run::Run;
-use crate::util::cargo::{self, BinBuild};
-
-/// The folder in the profile's directory that has the records and the results of the builds.
-const FOLDER: &str = "peer-bins";
+use crate::util::cargo::{self, BinBuild, Invocation};
 
 /// How long the record of a run is kept.
 const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
@@ -33,17 +31,22 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 /// Builds the binary target `name` of any member of the workspace, and returns the path of its executable.
 ///
 /// `cargo test` builds only the binaries of the packages that it tests. This function runs `cargo build`, with the
-/// profile and the platform of the test. It does so once for each run, also under nextest, and the build does not count
-/// against the time limit of a test. A pair passes further arguments to cargo: `("kv", ["--features", "hooks"])`.
+/// profile, the platform and the features of the run. It does so once for each run, also under nextest. The build
+/// counts against the time limit of no test in the process, and does not replace the executables in `target/debug`.
 ///
-/// In a nextest archive, and if cargo is not installed, it returns the executable that was built before. A test that
-/// names a path in `target` instead gets a [warning](crate::Warning::Outdated) when that executable is older than its
-/// sources.
+/// As in cargo, `--all-features` and `--no-default-features` apply only to the packages that the run selects. A pair
+/// passes further arguments to cargo: `("kv", ["--features", "hooks"])`. Its flags for features replace those of the
+/// run.
+///
+/// In a nextest archive, without cargo, and if the target directory is not writable, it returns the executable that was
+/// built before. Starting that gives a [warning](crate::Warning::Outdated) if it is older than its sources, or if it
+/// may lack the features of the run.
 ///
 /// Pass the result to the option `program` or `exec`.
 ///
 /// # Errors
-/// Fails with the compiler's messages if the build fails, and if neither cargo nor the executable exists.
+/// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the executable does
+/// not exist, or if there are arguments for cargo.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -57,36 +60,57 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 pub fn cargo_bin(name: impl Into<Exec>) -> Result<PathBuf, Error> {
     static BUILT: Mutex<BTreeMap<String, Result<PathBuf, Error>>> = Mutex::new(BTreeMap::new());
     let Exec { program: name, args } = name.into();
-    let failed = |what: String| Error::new(ErrorKind::Io, format!("building `{}`", name.display()), what);
-    let plan = BinBuild::of(&name, &args).ok_or_else(|| {
-        failed("this executable is not in a target directory of cargo".to_owned()).hint("pass the path of the program")
-    })?;
-    let (key, scope) = (hash(&plan.args), current::existing());
-    let build = || match &plan.cargo {
-        Some(cargo) => {
-            let folder = plan.prebuilt.with_file_name(FOLDER).join(&key);
-            let built = once_for_run(&folder, || build(cargo, &plan, &folder));
-            built.unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display()))).map_err(failed)
-        }
-        None if plan.prebuilt.is_file() => Ok(plan.prebuilt.clone()),
-        None => Err(failed(format!("cargo cannot run here, and `{}` does not exist", plan.prebuilt.display())).hint(
-            "build it with `cargo build --workspace --bins` first; for a nextest archive, also list it under \
-             `archive.include` in `.config/nextest.toml`",
-        )),
-    };
-    let cached = || BUILT.lock().entry(key.clone()).or_insert_with(build).clone();
-    scope.map_or_else(cached, |scope| scope.time_off().during(cached))
+    let key = hash(&(&name, &args));
+    BUILT.lock().entry(key).or_insert_with_key(|key| BUILDS.during(|| provide(&name, &args, key))).clone()
 }
 
-/// Returns the result that another process of this run has recorded in `folder`, or else the result of `build`.
-fn once_for_run(folder: &Path, build: impl FnOnce() -> Result<PathBuf, String>) -> io::Result<Result<PathBuf, String>> {
+fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> {
+    let failed = |what: String| Error::new(ErrorKind::Io, format!("building `{}`", name.display()), what);
+    let plan = BinBuild::of(name, args, runner_arguments()).ok_or_else(|| {
+        failed("this executable is not in a target directory of cargo".to_owned()).hint("pass the path of the program")
+    })?;
+    match plan.cargo() {
+        Ok(cargo) => {
+            let folder = plan.folder();
+            let built = once_for_run(&folder, key, || build(&cargo, plan.invocation()?, &folder));
+            built.unwrap_or_else(|error| Err(format!("`{}`: {error}", folder.display()))).map_err(failed)
+        }
+        Err(why) if !args.is_empty() => {
+            Err(failed(format!("the arguments `{}` need a build, but {why}", args.join(" ".as_ref()).display()))
+                .hint("build the program with these arguments first, and pass only its name"))
+        }
+        Err(why) => match plan.use_prebuilt() {
+            program if program.is_file() => Ok(program),
+            program => Err(failed(format!("{why}, and `{}` does not exist", program.display())).hint(
+                "build it with `cargo build --workspace --bins` first; for a nextest archive, also list it under \
+                 `archive.include` in `.config/nextest.toml`",
+            )),
+        },
+    }
+}
+
+/// Returns the arguments of the cargo or nextest that runs the tests. A wrapper script or rustdoc may stand in between.
+fn runner_arguments() -> Vec<String> {
+    let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
+    let mut ancestors = std::iter::successors(Some(Run::own().pid), parent);
+    let runner = ancestors.find(|pid| matches!(&*processes::name(*pid), "cargo" | "cargo-nextest"));
+    let words = runner.map(processes::arguments).unwrap_or_default();
+    words.iter().skip(1).map(|word| String::from_utf8_lossy(word).into_owned()).collect()
+}
+
+/// Returns the result that another process of this run has recorded for `key`, or else the result of `build`.
+fn once_for_run(
+    folder: &Path,
+    key: &str,
+    build: impl FnOnce() -> Result<PathBuf, String>,
+) -> io::Result<Result<PathBuf, String>> {
     // The test executables of one `cargo test` have cargo as their parent.
     let of_cargo = client::runner().filter(|_| !Run::own().outlives_this_process());
     let run = of_cargo.map_or_else(|| Run::own().id.clone(), |pid| format!("{pid} {:?}", processes::start_time(pid)));
     let (records, failed) = (folder.join("runs"), |record: &Path| record.with_extension("failed"));
     fs::create_dir_all(&records)?;
     // One lock for all builds, because they may write the same executable.
-    let (lock, record) = (File::create(folder.with_file_name("lock"))?, records.join(hash(&run)));
+    let (lock, record) = (File::create(folder.join("lock"))?, records.join(hash(&(run, key))));
     rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
     let result = match (fs::read_to_string(&record), fs::read_to_string(failed(&record))) {
         (Ok(path), _) => Ok(path.into()),
@@ -117,17 +141,18 @@ fn hash(value: &impl Hash) -> String {
     format!("{:016x}", hasher.finish())
 }
 
-/// Runs cargo, and links the executable into `folder`.
-fn build(cargo: &Path, plan: &BinBuild, folder: &Path) -> Result<PathBuf, String> {
+/// Runs cargo, and links the executable into a folder below `folder`.
+fn build(cargo: &Path, Invocation { args, directory }: Invocation, folder: &Path) -> Result<PathBuf, String> {
+    let folder = folder.join(hash(&args));
     // The variables of the test's package would make cargo run some build scripts again, in this build and in the next.
     let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));
     let removals = removed.flat_map(|name| ["-u".into(), name]);
     let request = SpawnRequest {
         program: "env".into(),
         arg0: None,
-        args: removals.chain([cargo.into()]).chain(plan.args.iter().cloned()).collect::<Vec<OsString>>(),
+        args: removals.chain([cargo.into()]).chain(args).collect::<Vec<OsString>>(),
         env: Vec::new(),
-        current_dir: plan.directory.clone(),
+        current_dir: directory,
         stdin: Stdin::Null,
         output: Output::Separate,
         intercept: None,

@@ -4,6 +4,10 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 
+/// The time of builds. Every test of the process gets it, because any of them may be waiting for the result, as in a
+/// `LazyLock`.
+pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(Taken { total: Duration::ZERO, current: Vec::new() }));
+
 #[derive(Default)]
 pub struct TimeOff(Mutex<Taken>);
 
@@ -26,9 +30,25 @@ impl TimeOff {
         result
     }
 
-    /// The time so far, including that of current activities.
+    /// The time so far, including that of current activities and of all builds in this process.
     pub fn total(&self) -> Duration {
+        self.own() + BUILDS.own()
+    }
+
+    fn own(&self) -> Duration {
         let taken = self.0.lock();
         taken.total + taken.current.iter().map(Instant::elapsed).sum::<Duration>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_gets_the_time_of_a_build_that_it_has_not_started() {
+        let build = Duration::from_secs(1);
+        BUILDS.0.lock().total += build;
+        assert!(TimeOff::default().total() >= build);
     }
 }

@@ -8,12 +8,15 @@ mod bin_build;
 mod directories;
 mod private_layout;
 mod programs;
+mod query;
+mod selection;
 pub mod test_target;
 
-pub(crate) use bin_build::{BinBuild, executable_in, is_of_package};
+pub(crate) use bin_build::{BinBuild, Invocation, executable_in, is_of_package};
 pub(crate) use directories::Profile;
 #[cfg(hosts)]
 pub(crate) use directories::is_built;
 pub use directories::{output_dir, workspace_root};
 pub use private_layout::has_name_of_test;
 pub(crate) use programs::{build_command, outdated, relocated};
+pub(crate) use query::workspace_binary;

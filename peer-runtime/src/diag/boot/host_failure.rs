@@ -205,6 +205,14 @@ impl HostFailure {
         }
         match (&self.problem, self.known()) {
             (HostProblem::Spawn { kind: io::ErrorKind::NotFound, program, .. }, _) => {
+                if !Path::new(program).is_file()
+                    && let Some(name) = cargo::workspace_binary(program)
+                {
+                    return Some(format!(
+                        "`{name}` is a binary of this workspace: pass `peer::cargo_bin(\"{name}\")?`, and `peer` \
+                         copies it to the host"
+                    ));
+                }
                 Some(match cargo::build_command(Path::new(program)) {
                     Some(command) => format!("build the program on this machine first: `{command}`"),
                     None => format!(

@@ -107,6 +107,10 @@ fn file_of(program: &str) -> Option<PathBuf> {
 }
 
 fn not_found(option: &str, program: &str) -> String {
+    let is_missing = option != "erlang" && file_of(program).is_none() && !Path::new(program).is_file();
+    if is_missing && let Some(name) = cargo::workspace_binary(program) {
+        return format!("`{name}` is a binary of this workspace: write `{option}: peer::cargo_bin(\"{name}\")?`");
+    }
     if let Some(command) = cargo::build_command(Path::new(program)) {
         return format!("cargo does not build the programs of other packages: run `{command}`");
     }

@@ -1,7 +1,8 @@
 //! What this crate knows of cargo's private files, in the layouts before and since Cargo 1.100. In a
 //! layout that is unknown here, a run under cargo or nextest still finds its directories and its target.
 
-use std::path::Path;
+use std::os::unix::fs::{DirEntryExt, MetadataExt};
+use std::path::{Path, PathBuf};
 
 use peer_base::util::name;
 
@@ -18,6 +19,18 @@ pub(super) fn is_root(folder: &Path) -> bool {
 /// Returns the profile directory that contains `program`.
 pub(super) fn profile_of(program: &Path) -> Option<&Path> {
     profile_of_test(program).or_else(|| program.ancestors().skip(1).find(|folder| is_profile(folder)))
+}
+
+/// Finds the compiler's output below `profile`, of which `program` is a hard link.
+pub(super) fn original(program: &Path, profile: &Path) -> Option<PathBuf> {
+    let inode = program.metadata().ok().filter(|it| it.nlink() > 1)?.ino();
+    let entries = |folder: PathBuf| std::fs::read_dir(folder).into_iter().flatten().flatten();
+    entries(profile.join("deps")).find(|entry| entry.ino() == inode).map(|entry| entry.path()).or_else(|| {
+        // `PROFILE/build/PACKAGE/HASH/out/CRATE`
+        let file = Path::new("out").join(program.file_name()?.to_str()?.replace('-', "_"));
+        let units = entries(profile.join("build")).flat_map(|package| entries(package.path()));
+        units.map(|unit| unit.path().join(&file)).find(|file| file.metadata().is_ok_and(|it| it.ino() == inode))
+    })
 }
 
 /// Recognises a test executable by its path alone, because a copied target directory may lack the hidden files.

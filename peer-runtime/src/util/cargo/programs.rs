@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::os::unix::fs::{DirEntryExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 use std::{env, fs};
@@ -11,6 +10,9 @@ use peer_base::util::mutex::Mutex;
 
 use super::directories::{ARCHIVE, Profile, is_profile, output_dir, path_in, workspace_root};
 use super::private_layout;
+
+/// The programs that `cargo_bin` has returned without a build, each with the run's flags for features that it may lack.
+pub(super) static NOT_BUILT: Mutex<BTreeMap<PathBuf, Option<String>>> = Mutex::new(BTreeMap::new());
 
 /// Returns the current path of a program when nextest runs an archived or moved build. `program` is the path at build
 /// time.
@@ -50,18 +52,24 @@ pub(crate) fn build_command(program: &Path) -> Option<String> {
     Some(format!("cargo build{flags} --workspace --{kind} {name}"))
 }
 
-/// Returns a warning if the program of a command line is older than one of its sources.
+/// Returns a warning if the program of a command line is older than one of its sources, or may lack features.
 pub(crate) fn outdated(command_line: &[OsString]) -> Option<String> {
     let program = Path::new(command_line.first()?);
     let command = build_command(program)?;
     let built = modified(program)?;
-    let newer = sources(program)
-        .or_else(|| own_sources(program))?
-        .into_iter()
-        .find(|source| modified(source).is_some_and(|changed| changed > built))?;
-    let (program, newer) = (program.display(), newer.display());
+    let sources = sources(program).or_else(|| own_sources(program)).unwrap_or_default();
+    let newer = sources.iter().find(|source| modified(source).is_some_and(|changed| changed > built));
+    let (not_built, program) = (NOT_BUILT.lock().get(program).cloned(), program.display());
+    if let Some(newer) = newer.map(|newer| newer.display()) {
+        let alternative = if not_built.is_some() { "" } else { ", or use `peer::cargo_bin`" };
+        return Some(format!(
+            "`{program}` is older than its source `{newer}`: rebuild it with `{command}`{alternative}"
+        ));
+    }
+    let flags = not_built.flatten()?;
     Some(format!(
-        "`{program}` is older than its source `{newer}`: rebuild it with `{command}`, or use `peer::cargo_bin`"
+        "`{program}` may lack the features of this run (`{flags}`), and cannot be built here: build it with them \
+         first, and pass its path"
     ))
 }
 
@@ -78,9 +86,10 @@ pub(super) fn sources(program: &Path) -> Option<Vec<PathBuf>> {
 fn own_sources(program: &Path) -> Option<Vec<PathBuf>> {
     static FOUND: Mutex<BTreeMap<PathBuf, Option<Vec<PathBuf>>>> = Mutex::new(BTreeMap::new());
     let find = || {
-        let (inode, root) = (fs::metadata(program).ok().filter(|it| it.nlink() > 1)?.ino(), workspace_root()?);
-        let mut all = fs::read_dir(program.with_file_name("deps")).ok()?.flatten();
-        let original = all.find(|entry| entry.ino() == inode)?.path();
+        let (folder, root) = (program.parent()?.canonicalize().ok()?, workspace_root()?);
+        // With `build.build-dir`, the original is outside the target directory.
+        let own = Profile::own().filter(|_| Profile::own_output() == Some(Profile(&folder)));
+        let original = private_layout::original(program, own.map_or(&folder, |own| own.0))?;
         Some(sources(&original)?.into_iter().map(|source| root.join(source)).collect())
     };
     FOUND.lock().entry(program.to_owned()).or_insert_with(find).clone()
@@ -95,6 +104,20 @@ mod tests {
     use peer_base::util::name;
 
     use super::*;
+
+    #[test]
+    fn the_sources_of_a_program_that_cargo_test_has_built_are_found_in_both_layouts() {
+        for original in ["deps/my_db-0123456789abcdef", "build/server/0123456789abcdef/out/my_db"] {
+            let profile = env::temp_dir().join(name::random_name("peer-cargo"));
+            let (original, program) = (profile.join(original), profile.join("my-db"));
+            fs::create_dir_all(original.parent().unwrap()).unwrap();
+            fs::write(&original, "").unwrap();
+            fs::write(original.with_extension("d"), "my_db: /w/main.rs\n").unwrap();
+            fs::hard_link(&original, &program).unwrap();
+            assert_eq!(own_sources(&program), Some(vec!["/w/main.rs".into()]));
+            fs::remove_dir_all(profile).unwrap();
+        }
+    }
 
     #[test]
     fn platforms_profiles_and_examples_are_recognized_without_a_tag() {

@@ -4,20 +4,14 @@
 //! metadata`. The features come from cargo's private fingerprint file. Without that file, there are no flags for
 //! features.
 
-use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::{LazyLock, mpsc};
-use std::time::Duration;
+use std::sync::LazyLock;
 
-use peer_base::util::{name, setting, threads};
+use peer_base::util::{name, setting};
 use serde::Deserialize;
 
-use super::directories::{Profile, path_in};
-use super::{private_layout, programs};
-
-/// How long `cargo metadata` may take. It reads only the manifests of the workspace.
-const METADATA_LIMIT: Duration = Duration::from_secs(10);
+use super::directories::Profile;
+use super::{private_layout, programs, query};
 
 /// How this executable was built.
 #[derive(Debug, PartialEq)]
@@ -55,7 +49,7 @@ fn find(package: String) -> Built {
     let name = name::of_program(&own);
     let target = setting::text("NEXTEST_BINARY_ID").and_then(|id| of_binary_id(&id, &name)).or_else(|| {
         let sources = programs::sources(&own).unwrap_or_default();
-        of_metadata(&metadata()?, &package, &name, sources.first())
+        of_metadata(&query::metadata(query::FOR_REPORT)?, &package, &name, sources.first())
     });
     if target.as_ref().is_some_and(Vec::is_empty) {
         return Built::Otherwise;
@@ -63,8 +57,7 @@ fn find(package: String) -> Built {
     // If the target is unknown, the command runs the test in all default targets of the package.
     let mut flags = target.unwrap_or_default();
     flags.extend(profile.platform().into_iter().flat_map(|platform| ["--target", platform]).map(str::to_owned));
-    let fingerprint = private_layout::fingerprint(&own, profile.0, &package);
-    flags.extend(fingerprint.and_then(|fingerprint| features(&fingerprint)).unwrap_or_default());
+    flags.extend(own_features(&package).unwrap_or_default());
     Built::AsTest(Build { package, flags, profile: profile.name().to_owned() })
 }
 
@@ -99,23 +92,7 @@ pub(crate) fn of_metadata(
     executable: &str,
     root_source: Option<&PathBuf>,
 ) -> Option<Vec<String>> {
-    #[derive(Deserialize)]
-    struct Metadata {
-        packages: Vec<Package>,
-    }
-    #[derive(Deserialize)]
-    struct Package {
-        name: String,
-        targets: Vec<Target>,
-    }
-    #[derive(Deserialize)]
-    struct Target {
-        kind: Vec<String>,
-        name: String,
-        src_path: String,
-    }
-
-    let (Metadata { packages }, _) = serde_json_core::from_slice(json).ok()?;
+    let packages = query::members(json)?;
     let targets = packages.iter().filter(|it| it.name == package).flat_map(|it| &it.targets);
     let (exact, named): (Vec<_>, Vec<_>) = targets
         .filter(|target| is_named(executable, &target.name))
@@ -124,24 +101,9 @@ pub(crate) fn of_metadata(
     Some(targets.iter().filter_map(|target| Some(target_flags(target.kind.first()?, &target.name))).flatten().collect())
 }
 
-/// Runs `cargo metadata` for the package that is being tested.
-fn metadata() -> Option<Vec<u8>> {
-    let mut cargo = Command::new(path_in("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo
-        .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
-        .current_dir(path_in("CARGO_MANIFEST_DIR")?);
-    let mut cargo = cargo.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn().ok()?;
-    let (mut output, (sender, receiver)) = (cargo.stdout.take()?, mpsc::channel());
-    // Without the thread, the channel closes at once.
-    let _ = threads::spawn("peer-metadata", move || {
-        let mut json = Vec::new();
-        // The send fails only after the deadline.
-        let _ = sender.send(output.read_to_end(&mut json).map(|_| json));
-    });
-    let json = receiver.recv_timeout(METADATA_LIMIT);
-    // Both calls fail only if the test has already reaped the process.
-    let _ = (json.is_err().then(|| cargo.kill()), cargo.wait());
-    json.ok()?.ok()
+/// Returns the flags that select the features of this executable, which is a test of `package`.
+pub(super) fn own_features(package: &str) -> Option<Vec<String>> {
+    features(&private_layout::fingerprint(&name::own_path(), Profile::own()?.0, package)?)
 }
 
 /// Returns the flags that select the features of a fingerprint.

@@ -2,10 +2,11 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
 
 use peer::prelude::*;
 
-use crate::run::{Run, Runner, WORKSPACE, executable, same_build};
+use crate::run::{Ran, Run, Runner, WORKSPACE, executable, same_build};
 
 #[peer_test(nodes = 1, program = |_| peer::cargo_bin(("notes", ["--features", "loud"]))?, args = ["0"])]
 async fn a_build_with_other_arguments_has_its_own_executable(nodes: Nodes) -> peer::Result {
@@ -41,16 +42,77 @@ fn repeated_calls_do_not_suspend_the_timetrap() {
     assert!(!ran.has_passed && ran.text.contains("timed out after 300ms"), "{}", ran.text);
 }
 
+/// Links a test executable into an empty target directory. Returns its new path, and the path that `notes` has there.
+fn moved(tests: &Path) -> (String, PathBuf) {
+    let profile = priv_dir().unwrap().join("debug");
+    let moved = profile.join("deps").join(tests.file_name().unwrap());
+    fs::create_dir_all(profile.join("deps")).unwrap();
+    fs::hard_link(tests, &moved).unwrap();
+    (moved.to_str().unwrap().to_owned(), profile.join("notes"))
+}
+
+fn without_cargo(tests: &str, filter: &str) -> Ran {
+    Run::of(&["env", "-u", "CARGO", "PATH=/none", tests, "--nocapture", filter], "").finish()
+}
+
 #[test]
 fn without_cargo_the_built_executable_is_used() {
-    let run = |program: &str| Run::of(&["env", "-u", "CARGO", "PATH=/none", program, "healthy::plain"], "").finish();
-    let ran = run(executable("failures").to_str().unwrap());
-    assert!(ran.has_passed, "{}", ran.text);
-    let moved = priv_dir().unwrap().join("debug/deps").join(executable("failures").file_name().unwrap());
-    fs::create_dir_all(moved.parent().unwrap()).unwrap();
-    fs::hard_link(executable("failures"), &moved).unwrap();
-    let ran = run(moved.to_str().unwrap());
+    let (tests, program) = moved(executable("failures"));
+    let ran = without_cargo(&tests, "healthy::plain");
     assert!(ran.text.contains("build it with `cargo build --workspace --bins` first"), "{}", ran.text);
+    fs::hard_link(peer::cargo_bin("notes").unwrap(), &program).unwrap();
+    let ran = without_cargo(&tests, "healthy::plain");
+    assert!(ran.has_passed, "{}", ran.text);
+    // The dep-info file names itself as a source, and is newer than the program.
+    let rules = program.with_extension("d");
+    fs::write(&rules, format!("notes: {}\n", rules.display())).unwrap();
+    let ran = without_cargo(&tests, "healthy::plain");
+    assert!(ran.text.contains("is older than its source") && !ran.text.contains("peer::cargo_bin"), "{}", ran.text);
+}
+
+#[test]
+fn without_cargo_arguments_are_an_error() {
+    let (tests, program) = moved(&std::env::current_exe().unwrap());
+    fs::hard_link(peer::cargo_bin("notes").unwrap(), program).unwrap();
+    let ran = without_cargo(&tests, "a_build_leaves_the_executable_of_cargo_alone");
+    assert!(!ran.has_passed && ran.text.contains("`--features loud --quiet` need a build"), "{}", ran.text);
+}
+
+#[test]
+fn a_build_leaves_the_executable_of_cargo_alone() {
+    let of_cargo = || fs::read(Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("debug/notes")).ok();
+    let before = of_cargo();
+    // No other test has these arguments, so each call runs cargo.
+    for features in ["loud", ""] {
+        peer::cargo_bin(("notes", ["--features", features, "--quiet"])).unwrap_or_else(|error| panic!("{error}"));
+        assert!(of_cargo() == before, "the build with `{features}` has replaced the file");
+    }
+}
+
+#[test]
+fn the_build_has_the_features_of_the_run() {
+    let test = ["-p", "notes", "-F", "notes/loud", "--test", "runs", "--", "--ignored", "the_server_is_loud"];
+    for runner in [&["test"][..], &["t"], &["nextest", "run"]] {
+        let cargo = ["env", "-C", WORKSPACE, env!("CARGO")];
+        let ran = Run::of(&[&cargo[..], runner, &same_build(), &test].concat(), "").finish();
+        assert!(ran.has_passed && ran.text.contains(" 1 passed"), "{}", ran.text);
+    }
+}
+
+#[peer_test]
+#[ignore = "run by `the_build_has_the_features_of_the_run`"]
+async fn the_server_is_loud() -> peer::Result {
+    let server = ct_peer!({ program: (peer::cargo_bin("notes")?, ["0"]) }).await?;
+    assert_eq!([server.next_line().await?], ["listening!"]);
+    Ok(())
+}
+
+#[peer_test]
+async fn a_missing_program_that_the_workspace_has_gets_a_hint() {
+    for (program, is_known) in [("notes", true), ("../none/debug/notes", true), ("nots", false)] {
+        let error = ct_peer!({ program: program }).await.unwrap_err().to_string();
+        assert_eq!(error.contains("write `program: peer::cargo_bin("), is_known, "{error}");
+    }
 }
 
 #[test]
