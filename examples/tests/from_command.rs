@@ -20,7 +20,7 @@ impl Server {
     }
 }
 
-// Only needed if tests drop a server to end it early.
+// Only needed if a server must end before its test does, as with a fixed port.
 impl Drop for Server {
     fn drop(&mut self) {
         let _ = peer::block_on(self.peer.stop());

@@ -292,7 +292,8 @@ fn duration(text: &str) -> Option<Duration> {
     }
     let duration = match text.parse() {
         Ok(seconds) => Duration::try_from_secs_f64(seconds).ok(),
-        Err(_) => humantime::parse_duration(&text).ok(),
+        // Humantime panics if the sum of the terms overflows.
+        Err(_) => std::panic::catch_unwind(|| humantime::parse_duration(&text).ok()).ok().flatten(),
     };
     duration.filter(|duration| duration.as_millis() > 0)
 }

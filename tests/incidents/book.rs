@@ -35,10 +35,15 @@ pub(crate) fn verdict(words: &str) -> IncidentVerdict {
 /// Returns what is wrong with a run that should have this verdict, and name the incident with `evidence`.
 pub(crate) fn mistake(ran: &Ran, expected: &IncidentVerdict, is_strict: bool, evidence: &str) -> Option<String> {
     let text = ran.text();
-    let warnings: Vec<_> = text.lines().filter_map(|line| Some(line.split_once("[peer] `")?.1)).collect();
+    let is_warning = |line: &&str| line.starts_with('`') || line.starts_with("warning");
+    let warnings: Vec<_> =
+        text.lines().filter_map(|line| line.split_once("[peer] ")).map(|it| it.1).filter(is_warning).collect();
     let is_right = match (expected, ran.code) {
         (IncidentVerdict::Passes, Some(0)) => warnings.is_empty(),
-        (IncidentVerdict::Warns(_), Some(0)) => !is_strict && warnings.iter().any(|line| line.contains(evidence)),
+        (IncidentVerdict::Warns(kind), Some(0)) => {
+            !is_strict
+                && warnings.iter().any(|line| line.contains(evidence) && line.contains(&format!("warning ({kind}): ")))
+        }
         (IncidentVerdict::Warns(kind), Some(101)) => {
             is_strict && text.contains(evidence) && text.contains(&format!("\"{kind}\""))
         }

@@ -32,7 +32,7 @@ fn plain_that_panics() {
 #[test]
 #[ignore = "other tests run it"]
 fn thread_without_scope() {
-    // A thread that the initializer of a static starts belongs to no test.
+    // A thread that the initializer of a static starts belongs to no test, unless the process runs only one.
     static STARTED: std::sync::Once = std::sync::Once::new();
     STARTED.call_once(|| std::thread::spawn(|| drop(play(server(), peer::start_link))).join().unwrap());
 }
@@ -106,6 +106,12 @@ fn tests_of_each_kind() {
     for test in ["plain", "plain_that_panics", "thread_without_scope", "that_panics", "that_skips", "linked_static"] {
         check(|| driven!(test), &IncidentVerdict::Fails, true);
     }
+    let among_others = || {
+        let mut command = driven!("thread_without_scope");
+        command.arg("another_test");
+        command
+    };
+    check(among_others, &IncidentVerdict::Fails, true);
 }
 
 #[peer_test(timetrap = "5m")]
@@ -127,9 +133,11 @@ fn the_crash_of_an_unlinked_static_is_a_warning() {
 
 #[peer_test(timetrap = "5m")]
 fn an_own_main_fails_if_it_is_a_test_executable() {
-    let test = priv_dir().unwrap().join("scenarios-0123456789abcdef");
-    run(Command::new("cp").args([&example("own_main"), Path::new(&test)])).passed();
-    check(|| command(&test), &IncidentVerdict::Fails, true);
+    // The second name is that of a doctest.
+    for test in ["scenarios-0123456789abcdef", "rust_out"].map(|name| priv_dir().unwrap().join(name)) {
+        run(Command::new("cp").args([&example("own_main"), Path::new(&test)])).passed();
+        check(|| command(&test), &IncidentVerdict::Fails, true);
+    }
     check(|| command(example("own_main")), &IncidentVerdict::Warns("crash".to_owned()), false);
 }
 
@@ -256,8 +264,8 @@ mod abandoned {
 }
 
 #[peer_test]
-fn a_panic_about_a_barrier_of_an_ended_test_is_silent() {
-    is_silent(&run_both("abandoned::a_start", "abandoned::the_panic", true));
+fn a_panic_about_a_barrier_of_an_ended_test_fails_no_strict_run() {
+    run_both("abandoned::a_start", "abandoned::the_panic", true).passed().says(&["`never`"]);
 }
 
 #[peer_test]
@@ -287,13 +295,15 @@ mod dependent {
     fn its_client() {
         static CLIENT: OnceLock<Peer> = OnceLock::new();
         let pid = SHARED.get().unwrap().os_pid().unwrap();
-        CLIENT
-            .get_or_init(|| started(&format!("trap '' TERM; echo up; while kill -0 {pid}; do :; done; kill -ABRT $$")));
+        CLIENT.get_or_init(|| {
+            started(&format!(
+                "trap 'kill -0 {pid} && exit' TERM; echo up; while kill -0 {pid}; do :; done; kill -ABRT $$"
+            ))
+        });
     }
 }
 
 #[peer_test]
-fn the_statics_of_all_tests_stop_together() {
-    let ran = run_both("dependent::database", "dependent::its_client", false).passed();
-    ran.says(&["SIGABRT", "this happened after the test had ended"]);
+fn the_statics_of_all_tests_stop_in_one_order() {
+    is_silent(&run_both("dependent::database", "dependent::its_client", true));
 }

@@ -7,6 +7,7 @@ use peer::prelude::*;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use support::{Ran, driven, run, says, until};
 
+use crate::book::{IncidentVerdict, mistake};
 use crate::servers::sh;
 
 #[remote]
@@ -21,7 +22,7 @@ fn panic_in_call() {
 
 #[track_caller]
 pub(crate) fn is_silent(ran: &Ran) {
-    assert!(ran.code == Some(0) && !ran.text().contains("[peer] `"), "{}", ran.text());
+    assert!(mistake(ran, &IncidentVerdict::Passes, false, "").is_none(), "{}", ran.text());
 }
 
 #[peer_test(nodes = 1, strict)]

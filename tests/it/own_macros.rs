@@ -7,7 +7,6 @@ use peer::prelude::*;
 
 #[peer_test]
 async fn a_println_from_another_file_gets_its_own_arguments() {
-    // A call inside another macro is never rewritten, so it would test nothing.
     let length = println!("{a");
     assert_eq!(length, 2);
 }

@@ -9,7 +9,8 @@ use crate::api::options::Crashes;
 use crate::diag::caveat::Doubt;
 use crate::diag::foreign::crashes::Kind;
 
-/// A kind of warning: a line that a passing test prints. In strict mode, a warning fails its test.
+/// A kind of warning: a line such as `warning (panic): ..` that a passing test prints. In strict mode, a warning fails
+/// its test.
 ///
 /// A test expects a kind of warning with [`allow`](crate::allow), or with `#[peer_test(allow = ["panic"])]`. The
 /// attribute takes the name of the kind in lower case. An allowed warning is silent. A group passes `strict` and
@@ -35,7 +36,7 @@ pub enum Warning {
     /// A peer ended in an unusual way while it was being stopped, or its stop needed SIGKILL.
     /// [`Shutdown`](crate::Shutdown) lists the usual ends.
     ///
-    /// This kind also covers a peer that fails while all peers stop together at the end of the test, or after a guard
+    /// This kind also covers a peer that fails while the peers stop at the end of the test, or after a guard
     /// has ended another server as the test returned.
     Stop,
     /// A peer crashed, but that does not fail the test, for one of these reasons:
@@ -47,8 +48,8 @@ pub enum Warning {
     /// A peer printed a panic or an exception, and survived it.
     ///
     /// A panic is silent if the test receives it as the error of a call. It is also silent in a node that was waiting
-    /// at a barrier when the test ended. If that node outlives the test, the message of the panic must contain the
-    /// barrier's error, and the node must not have begun another wait since the test ended.
+    /// at a barrier when the test ended. If that node outlives the test, its first panic before another wait is
+    /// printed, but does not fail a strict run.
     Panic,
     /// A child process of a peer crashed.
     Child,
@@ -94,7 +95,8 @@ pub enum Warning {
     Exploration,
     /// A restart did not copy a changed file of the option `files`.
     Files,
-    /// The program of a peer is older than its sources. [`cargo_bin`](crate::cargo_bin) prevents that.
+    /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot build it with the
+    /// features of the run.
     Outdated,
 }
 

@@ -264,6 +264,8 @@ pub fn free_port() -> Result<u16, Error> {
 /// it applies to the scope of the program. `#[peer_test]` and `#[peer_group]` take the same kinds as
 /// `allow = ["panic"]`.
 ///
+/// If another test shares the peer at that time and does not allow the warning, a line says which test has excused it.
+///
 /// ```
 /// peer::allow(peer::Warning::Panic); // the server catches the panics of its request handlers
 /// ```

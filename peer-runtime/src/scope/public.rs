@@ -26,17 +26,18 @@ use super::handle;
 /// ```
 ///
 /// # Threads that tests share
-/// This library cannot see which test a shared pool is working for. Unless the job calls `enter`, these rules keep one
+/// If a process runs only one test, as under nextest or with `--exact`, every thread works for that test. Otherwise this
+/// library cannot see which test a shared pool is working for. Unless the job calls `enter`, these rules then keep one
 /// test from ending the peer of another:
 ///
 /// - A thread that the initializer of a static has started, or that has outlived its test, belongs to the whole
 ///   executable. Its peers end at the exit, and their crash fails the run. Their output is not captured, and their
-///   hangs are not diagnosed.
+///   hangs are not diagnosed. A strict test is also strict about the peers that such a thread links while it runs.
 /// - If a thread starts a peer while other tests run, and then outlives its own test, the peer stays until those tests
-///   have ended. Its crash fails the run, too.
+///   have ended. Its crash fails the run, too, whatever the option `crashes` of the thread's test says.
 ///
-/// On macOS, with musl and under a sanitizer, every thread that has not called `enter` belongs to the whole executable.
-/// So do the tests of a runner with its own `main`, unless they use `peer::scenario`.
+/// On macOS, with musl and under a sanitizer, the first rule applies to every thread that a test starts. It also
+/// applies to the tests of a runner with its own `main`, unless they use `peer::scenario`.
 ///
 /// All threads without a test share one scope. So `finally` of a history heals the peers of all these threads, and a
 /// nemesis watches all their histories. Run such tests one at a time.

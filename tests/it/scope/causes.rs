@@ -264,7 +264,7 @@ fn an_unnoticed_crash_fails_a_test_that_passes() {
     }
     run(&mut driven!("driven_masked_report"))
         .passed()
-        .says(&["[peer] `scope::causes::driven_masked_report`: `", crashed]);
+        .says(&["[peer] `scope::causes::driven_masked_report`: warning (crash): `", crashed]);
     run(&mut driven!("driven_masked_with_policy")).passed().says(&[crashed]);
     assert!(!run(&mut driven!("driven_masked_ignore")).passed().text().contains(crashed));
 }

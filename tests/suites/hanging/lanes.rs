@@ -1,5 +1,5 @@
 //! Tests that fail after they and their nodes have printed and waited.
-#![expect(clippy::print_stdout, clippy::print_stderr, reason = "the output is the subject")]
+#![expect(clippy::print_stdout, reason = "the output is the subject")]
 
 use std::io::Write;
 
@@ -28,9 +28,9 @@ fn helper() {
 async fn prints_and_polls(cluster: Nodes) -> peer::Result {
     let extra = ct_peer!({ shutdown: Shutdown::Graceful(Duration::from_secs(30)) }).await?;
     let key = "k";
-    print!("put {key}");
-    println!(" = {:>3}", tokio::spawn(async { 7 }).await?);
-    tokio::spawn(async move { eprintln!("get {key} = {}", std::future::ready(7).await) }).await?;
+    write!(peer::test_writer(), "put {key}")?;
+    writeln!(peer::test_writer(), " = {:>3}", 7)?;
+    tokio::spawn(async move { writeln!(peer::test_writer(), "get {key} = 7") }).await??;
     helper();
     cluster[1].kill().await?;
     cluster[1].restart().await?;

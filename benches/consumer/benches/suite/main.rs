@@ -1,5 +1,6 @@
 //! The CPU time of 200 short tests that each start redis, on `peer` and on `Command`. It includes the servers.
 //! Also the CPU time of the last 500 of 2,000 plain tests in one process, and that of the first 500.
+//! And that of a plain test in its own process, with and without 56 MB of further symbol names.
 
 mod ticks;
 
@@ -37,6 +38,23 @@ fn print(what: &str, (measured, baseline): (f64, f64), aim: f64) {
 fn main() {
     with_redis();
     last_against_first();
+    with_more_symbols();
+}
+
+fn with_more_symbols() {
+    let names = format!("{}/symbols", env!("CARGO_TARGET_TMPDIR"));
+    let add = |number| format!("--add-symbol=_ZN{number:0196}=.text:1,local,function\n");
+    std::fs::write(&names, (0..280_000).map(add).collect::<String>()).unwrap();
+    for (what, suite, test) in [("a directory", "many", "a::a::a::test"), ("redis", "on_peer", "tests::a::a")] {
+        let small = built(suite);
+        let large = small.replace(&format!("/{suite}-"), "/large-");
+        assert!(Command::new("objcopy").args([&format!("@{names}"), &small, &large]).status().unwrap().success());
+        let runs = vec![vec!["--exact", test]; 100];
+        let pairs = (0..ROUNDS).map(|_| (ticks(&large, &runs), ticks(&small, &runs)));
+        let sums = pairs.fold((0.0, 0.0), |sums, pair| (sums.0 + pair.0, sums.1 + pair.1));
+        print(&format!("a plain test with {what} and more symbols"), sums, 1.0);
+        std::fs::remove_file(large).unwrap();
+    }
 }
 
 fn last_against_first() {

@@ -117,7 +117,7 @@ impl Client {
 
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
 fn connect(init: &Hook) -> io::Result<(UnixStream, Option<Child>)> {
-    let (directory, socket) = (user_dir::path(), files::socket(&init.path()));
+    let (directory, socket) = (user_dir::for_sockets(), files::socket(&init.path()));
     user_dir::open(&directory)?;
     if let Ok(stream) = UnixStream::connect(&socket) {
         return Ok((stream, None));

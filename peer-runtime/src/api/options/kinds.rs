@@ -117,8 +117,9 @@ pub enum PeerDown {
 ///
 /// If the test returns within a second of its last drop, these drops were its teardown. A follower that exits because
 /// its leader was dropped first is then only a [warning](crate::Warning::Stop), even if it panics. This lasts until a
-/// second after the test has returned. An exit after a drop in the middle of the test still fails the test, and the
-/// report names the drop as a possible reason.
+/// second after the test has returned. A crash signal still fails the test. So does an exit after a drop in the middle
+/// of the test, and the report names the drop as a possible reason. In strict mode, a guard excuses nothing, so drop
+/// servers in the reverse order of their start, or leave them to the end of the test.
 ///
 /// To keep healthy tests fast, stacks are recorded only if the test is known to be failing, or after a sign of a hang:
 /// a socket that a server neglects, an unanswered request, a call in flight or an expired `eventually`. A `Drop` is
@@ -130,14 +131,19 @@ pub enum PeerDown {
 ///
 /// - **A group:** its init hook fails, when the group ends. `strict`, `allow` and `crashes = "ignore"` of a test also
 ///   apply to what happens during that test.
-/// - **A shared hook:** the same. Nextest has no result for a hook, so there the report fails the next test that ends
-///   while no other test of the group runs.
-/// - **A static, or a test executable with its own `main`:** the run fails, with exit status 101, when the executable
+/// - **A shared hook:** the same, and a crash also fails the tests during which it happens. Nextest has no result for a
+///   hook, so there the hook's report fails the next test that ends while no other test of the group runs.
+/// - **A static, a doctest, or a test executable with its own `main`:** the run fails, with status 101, when it
 ///   exits. The crash of a peer from [`start`](crate::start) is only a warning, because that peer is not linked.
 ///   `strict` and `allow` of `peer::main!` apply, and `allow` of a test applies to what happens during that test. The
 ///   test that starts the peer can allow `stop` and `leak` for the stop at the exit.
+/// - **A node:** the crash of its linked peer fails the node's test, unless the node notices it. The option `crashes` of
+///   the node or of the test applies, too. The node's warnings do not reach the test.
 /// - **An application that is no test executable:** a crash is only a warning, which the application prints when it
 ///   exits. Its peers are then killed without a stop.
+///
+/// Nothing shows which of several running tests has caused an incident. So it is silent only if all of them expect it.
+/// If only some allow a warning, it is printed with the name of such a test, and does not fail even a strict run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Crashes {
     /// The crash fails the test. This is the default.
@@ -174,6 +180,11 @@ pub enum Crashes {
 /// Any other end is a [warning](crate::Warning::Stop), and so is a stop that needs SIGKILL. Death by a crash signal,
 /// such as SIGSEGV or SIGABRT, fails the test. It is only a warning once a node has begun to obey `Halt`, because
 /// `exit` runs the destructors of C libraries while other threads still use them.
+///
+/// # The final stop
+/// When a test ends, its peers stop in the reverse order of their first start, as under an OTP supervisor. Peers whose
+/// starts overlap stop together, as do the `nodes` of a test. The kill after the time-out is a warning only if the peer
+/// has the option `shutdown`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shutdown {
     /// Closes the control connection and returns at once.

@@ -23,6 +23,11 @@ macro_rules! styles {
         }
 
         #[test]
+        fn returns_a_failure() -> peer::Result {
+            Ok(scenario(NAME, Guard::None, |it| it).map_err(|error| format!("{error:#}"))?)
+        }
+
+        #[test]
         fn panics() {
             scenario(NAME, Guard::KillUnlessPanicking, unwrap).unwrap();
         }
@@ -96,10 +101,10 @@ mod others {
     }
 
     #[test]
-    fn crashes_in_a_pool() -> anyhow::Result<()> {
+    fn crashes_in_a_pool() {
         static SERVER: std::sync::LazyLock<Server> =
             std::sync::LazyLock::new(|| std::thread::spawn(|| Server::start(Guard::None, &[])).join().unwrap());
-        SERVER.ask("segv").map(drop)
+        SERVER.ask("segv").unwrap();
     }
 
     #[test]

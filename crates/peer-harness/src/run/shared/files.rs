@@ -21,7 +21,7 @@ const PREFIX: &str = "fixture-";
 fn path(init: &str, test: Option<&str>) -> PathBuf {
     let (Run { pid, id }, mut hasher) = (Run::own(), DefaultHasher::new());
     (id, runner::iteration(), name::own_path(), init, test).hash(&mut hasher);
-    user_dir::path().join(format!("{PREFIX}{pid}-{:016x}", hasher.finish()))
+    user_dir::for_sockets().join(format!("{PREFIX}{pid}-{:016x}", hasher.finish()))
 }
 
 /// The socket of the host that runs the hook `init` for this run.

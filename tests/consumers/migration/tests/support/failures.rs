@@ -7,7 +7,7 @@ use std::sync::{LazyLock, Mutex, OnceLock, mpsc};
 use peer::block_on;
 use peer::prelude::*;
 
-use crate::support::{Killing, Redis, UNRECOGNISED, bundle_files, has_proof, names_the_crash};
+use crate::support::{Killing, Redis, bundle_files, has_proof, names_the_crash};
 
 pub struct Ran {
     pub code: Option<i32>,
@@ -18,9 +18,7 @@ pub struct Ran {
 
 /// Runs the ignored tests that these arguments select, one after the other.
 pub fn run(arguments: &[&str]) -> Ran {
-    let ran = run_executable(&std::env::current_exe().unwrap(), arguments);
-    assert!(!ran.text.contains(UNRECOGNISED), "{}", ran.text);
-    ran
+    run_executable(&std::env::current_exe().unwrap(), arguments)
 }
 
 /// Returns a copy of this executable, after the shell command `change` has changed the file `$1`.
@@ -77,10 +75,10 @@ impl Ran {
         bundle_files(&self.bundles, "summary.json").into_iter().find(|it| it.contains(&name)).unwrap_or_default()
     }
 
-    /// The lines from the last section about this test on.
+    /// The lines from the last section about this test on, without the output of its servers.
     fn section(&self, test: &str) -> impl Iterator<Item = &str> {
         let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
-        section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY"))
+        section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY") && !line.contains(" | "))
     }
 
     /// The line in which the report names the test's failure, if there is a report that blames no node.
@@ -170,7 +168,7 @@ fn a_crash_heads_the_report_and_fails_the_run() {
 #[test]
 #[ignore = "run by the tests below"]
 fn healthy_passes() {
-    announced(Redis::new());
+    drop(Killing(announced(Redis::new())));
 }
 
 #[test]
@@ -214,20 +212,12 @@ fn all_tests_of_a_failed_run_keep_their_directories() {
 }
 
 #[test]
-fn a_test_that_returns_an_error_of_its_own_has_a_report() {
+fn a_test_that_returns_an_error_of_its_own_has_a_report_if_it_runs_alone() {
     run(&["--exact", "failures::wrong_by_error"]).has(101, 1, 1);
-    let (ran, reports) = (run(&["wrong_by_error", "healthy_passes"]), usize::from(is_linked_by_lld()));
-    let failure = ran.has(101, 2, reports).own_failure("wrong_by_error");
-    assert_eq!(failure.is_some(), is_linked_by_lld(), "{}", ran.text);
-    let parent = ran.directories()[0].parent().unwrap().display().to_string();
-    assert!(ran.text.contains(&format!("keep their directories in {parent}; ")), "{}", ran.text);
-    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, reports + 1);
-}
-
-/// GNU ld removes the entry of the global offset table through which `peer` sees any returned error.
-fn is_linked_by_lld() -> bool {
-    let comment = Command::new("readelf").args(["-p", ".comment"]).arg(std::env::current_exe().unwrap()).output();
-    String::from_utf8_lossy(&comment.unwrap().stdout).contains("LLD")
+    let ran = run(&["wrong_by_error", "healthy_passes"]);
+    let parent = ran.has(101, 2, 0).directories()[0].parent().unwrap().display().to_string();
+    assert!(ran.text.contains(&format!("keep their directories in {parent}\n")), "{}", ran.text);
+    run(&["wrong_by_error", "wrong_by_panic"]).has(101, 2, 1);
 }
 
 #[test]
@@ -238,7 +228,7 @@ fn mistaken_by_failure() -> peer::Result {
 }
 
 #[test]
-fn a_test_that_returns_a_failure_has_a_report_with_any_linker() {
+fn a_test_that_returns_a_failure_has_a_report() {
     let ran = run(&["mistaken_by_failure", "healthy_passes"]);
     let failure = ran.has(101, 2, 1).own_failure("mistaken_by_failure");
     assert!(failure.is_some_and(|line| line.contains("support/failures.rs:")), "{}", ran.text);
@@ -295,14 +285,13 @@ fn the_crash_of_a_server_of_a_thread_fails_the_run() {
 }
 
 #[test]
-fn an_unrecognised_libtest_is_named_and_hides_no_crash() {
+fn a_libtest_with_other_function_names_hides_no_crash() {
     let copy = changed_copy(
         r#"nm -p "$1" | awk '/4test28_+rust_begin_short_backtrace/ { print $3, "renamed_" NR }' | sort -u -k1,1 >"$1.names" &&
         objcopy --redefine-syms="$1.names" "$1""#,
     );
     let ran = run_executable(&copy, &["failures::passes_after_a_crash", "healthy_passes"]);
     ran.has(101, 2, 1).is_headed_by_the_crash("passes_after_a_crash");
-    assert_eq!(ran.text.matches(&format!("{UNRECOGNISED} libtest")).count(), 1, "{}", ran.text);
     let ran = run_executable(&copy, &["a_thread_loses_its_server"]);
     assert!(ran.code == Some(101) && ran.text.contains("did not expect this, so the run fails"), "{}", ran.text);
 }
@@ -314,7 +303,9 @@ fn a_stripped_and_renamed_executable_hides_no_crash() {
         let ran = run_executable(&copy, &[test]);
         assert!(ran.code == Some(101) && names_the_crash(&ran.text), "{}", ran.text);
     }
-    assert!(run_executable(&copy, &["healthy_"]).has(0, 0, 0).text.contains("2 passed"));
+    for tests in ["healthy_", "order_"] {
+        assert!(run_executable(&copy, &[tests]).has(0, 0, 0).text.contains("2 passed"));
+    }
 }
 
 static STATIC: LazyLock<Redis> = LazyLock::new(|| announced(Redis::shared()));

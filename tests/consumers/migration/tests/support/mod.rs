@@ -9,7 +9,7 @@ use std::process::Command;
 use peer::block_on;
 use peer::prelude::*;
 
-/// From the note about an unknown version of a library. One test expects it, so the checks for its absence stay valid.
+/// From the note about an unknown version of a library.
 pub const UNRECOGNISED: &str = "`peer` does not recognise this version of";
 
 /// Whether `text` names the end that [`Redis::crash`] causes.

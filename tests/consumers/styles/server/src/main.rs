@@ -59,5 +59,10 @@ fn answer(mut stream: impl Read + Write) -> std::io::Result<()> {
         }
         _ => {}
     }
-    writeln!(stream, "{}", std::process::id())
+    writeln!(stream, "{}", std::process::id())?;
+    if request.trim() == "abort later" {
+        std::hint::black_box((0..1_000_000_u64).map(std::hint::black_box).sum::<u64>());
+        std::process::abort();
+    }
+    Ok(())
 }

@@ -2,6 +2,7 @@
 
 mod programs;
 mod run;
+mod selections;
 mod shared;
 mod storms;
 mod styles;

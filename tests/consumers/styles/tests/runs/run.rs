@@ -19,7 +19,7 @@ pub enum Runner {
 
 pub const RUNNERS: [Runner; 2] = [Runner::Libtest, Runner::Nextest];
 
-const TARGETS: [&str; 5] = ["failures", "own_runner", "threads", "hooks", "hooks_main"];
+const TARGETS: [&str; 6] = ["selected", "failures", "own_runner", "threads", "hooks", "hooks_main"];
 
 pub const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -128,7 +128,8 @@ impl Ran {
             .skip(1)
             .find(|it| it.lines().next().unwrap().ends_with(&format!(" {test}")));
         let of_libtest = || {
-            let headings = [format!("---- {test} stdout ----\n"), format!("---- {test} ----\n")];
+            // A report after the summary has more than the captured output.
+            let headings = [format!("---- {test} ----\n"), format!("---- {test} stdout ----\n")];
             let section = headings.iter().find_map(|heading| self.text.split_once(heading))?.1;
             section.split("\n---- ").next()
         };

@@ -83,8 +83,7 @@ fn a_failed_end_hook_is_reported_if_a_filter_leaves_tests_out() {
     for (runner, target, group) in ONCE {
         let ran = Run::start(runner, target, &[&format!("{group}::b")], 1, "end_fails").finish();
         assert!(ran.text.contains("the cleanup has failed"), "{}", ran.text);
-        // Nextest has exited by then.
-        assert!(!ran.has_passed || runner == Runner::Nextest, "{}", ran.text);
+        assert!(!ran.has_passed, "{}", ran.text);
     }
 }
 
@@ -111,9 +110,9 @@ fn a_guard_in_the_init_hook_excuses_no_crash() {
 }
 
 #[test]
-fn a_test_may_allow_the_crash_of_a_shared_server() {
+fn the_only_user_of_a_shared_server_may_ignore_its_crash() {
     for (runner, target, _) in &ONCE[1..] {
-        let ran = Run::start(*runner, target, &["crashing"], 2, "").finish();
+        let ran = Run::start(*runner, target, &["crashing"], 1, "").finish();
         assert!(ran.has_passed, "{}", ran.text);
     }
 }
@@ -130,7 +129,6 @@ fn a_crash_heads_the_report_of_the_test_that_it_broke() {
 #[test]
 fn a_crash_that_no_test_notices_fails_the_run_despite_retries() {
     for (runner, target, group) in ONCE {
-        // The end hook would notice the crash, but under nextest it runs too late to fail this run.
         let filters = [&format!("{group}::a"), &format!("{group}::b"), "--retries=1"];
         let ran = Run::start(runner, target, &filters[..if runner == Runner::Nextest { 3 } else { 2 }], 1, "unnoticed")
             .finish();

@@ -4,16 +4,29 @@ use peer::{Reason, block_on};
 
 use crate::run::{LONG, RUNNERS, Ran, Run, Runner, executable, planted, send};
 
-const STYLES: [&str; 8] = [
-    "plain",
-    "panics",
-    "guarded",
-    "on_a_thread",
-    "in_tokio",
-    "annotated",
-    "annotated_guarded",
-    "annotated_panics_on_a_thread",
-];
+const STYLES: [&str; 5] =
+    ["returns_a_failure", "panics", "annotated", "annotated_guarded", "annotated_panics_on_a_thread"];
+
+/// Plain tests whose error `peer` cannot see. They have the crashes and the output of their servers.
+const UNSEEN: [&str; 4] = ["plain", "guarded", "on_a_thread", "in_tokio"];
+
+/// The report of a failure, or the last output with the way to a report.
+fn check_unseen(scenario: &str, test: &str, ran: &Ran) {
+    match scenario {
+        "healthy" => assert_eq!(ran.section(test), None),
+        "segv" | "unnoticed" => assert!(cause(test, ran).contains(&planted("segv")), "{test}:\n{}", ran.text),
+        _ => {
+            let file = ran.text.split_whitespace().find(|word| word.ends_with("plain-tests.txt"));
+            let saved = file.map(|file| std::fs::read_to_string(file).unwrap()).unwrap_or_default();
+            let output = saved.split("\n---- ").find(|it| it.starts_with(&format!("{test} "))).or(ran.section(test));
+            assert!(
+                output.unwrap().contains("request: ") && ran.text.contains("`#[peer_test]`"),
+                "{test}:\n{}",
+                ran.text
+            );
+        }
+    }
+}
 
 /// Runs `scenario` in all styles under both runners. Passes each test's name and run to `check`.
 fn in_all_styles(scenario: &str, check: impl Fn(&str, &Ran)) {
@@ -22,6 +35,9 @@ fn in_all_styles(scenario: &str, check: impl Fn(&str, &Ran)) {
             let ran = Run::start(runner, target, &[&format!("{scenario}::")], 2, "").finish();
             assert_eq!(ran.has_passed, scenario == "healthy", "{}", ran.text);
             styles.iter().for_each(|style| check(&format!("{scenario}::{style}"), &ran));
+            if target == "failures" {
+                UNSEEN.iter().for_each(|style| check_unseen(scenario, &format!("{scenario}::{style}"), &ran));
+            }
         }
     }
 }
@@ -99,6 +115,20 @@ fn a_stripped_executable_shows_the_output_as_it_arrives() {
     let ran = Run::of(&[copy.to_str().unwrap(), "deadlock::guarded", "healthy::plain"], "").finish();
     std::fs::remove_file(copy).unwrap();
     assert!(ran.section("deadlock::guarded").expect(&ran.text).contains("request: deadlock"), "{}", ran.text);
+}
+
+#[test]
+fn a_strict_verdict_needs_no_symbol() {
+    let (own, copy) = (executable("failures"), peer::priv_dir().unwrap().join("stripped"));
+    assert!(std::process::Command::new("strip").arg("-o").args([&copy, own]).status().unwrap().success());
+    let server = format!("STYLES_SERVER={}", peer::cargo_bin("notes").unwrap().display());
+    for (program, threads) in [(own, "--test-threads=1"), (&copy, "--test-threads=8")] {
+        let ran =
+            Run::of(&["env", "PEER_STRICT=1", &server, program.to_str().unwrap(), threads, "healthy::"], "").finish();
+        // The other styles have guards that drop the leader first.
+        let passed = STYLES.into_iter().chain(UNSEEN).filter(|it| ran.section(&format!("healthy::{it}")).is_none());
+        assert!(passed.eq(["returns_a_failure", "annotated", "plain", "in_tokio"]), "{}", ran.text);
+    }
 }
 
 #[test]
