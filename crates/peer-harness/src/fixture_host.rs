@@ -28,15 +28,16 @@ use peer_runtime::os::{self, ProcessHandle};
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{self, Occasion, Scope};
 
-use super::declare::{self, Hook, Repeat};
+use super::declare::{self, Hook};
 use super::event::{Event, Events, Note, events};
 use super::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
 use super::plan::Branch;
+use super::run::shared::files;
 use super::run::shared::wire::{self, Closed, Closing, Opened, Request};
-use super::run::{Cancel, Hooks, Open, Results, Surroundings, shared};
+use super::run::{Cancel, Hooks, Open, Results, Surroundings};
 use super::selection::Selection;
 use super::settings::Settings;
-use super::{ending, report, runner};
+use super::{ending, report};
 
 /// After the end of the run, how long a host waits for the hosts of its nested groups to close.
 const NESTED: Duration = Duration::from_secs(120);
@@ -104,10 +105,9 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     let hooks = Hooks { cancel: &cancel, sink: &sink, results: &Results::new(&sink, 0, false) };
     let path = suite.down_to(init);
     let group = path.last().ok_or_else(|| io::Error::other("no test needs this hook"))?.group;
-    // In a retry or in another round, an earlier host may have served some of the selected tests.
-    let is_first = !runner::is_retry() && path.iter().all(|branch| branch.group.repeat == Repeat::ONCE);
-    let remaining = Selection::of_nextest(Run::own().pid).filter(|_| is_first).map(|it| it.members(group));
-    let remaining = remaining.unwrap_or_default();
+    // An earlier host has served some of the selected tests, which will not come again.
+    let selection = Selection::of_nextest(Run::own().pid).filter(|_| files::is_first_host(&init.path()));
+    let remaining = selection.map(|it| it.members(group)).unwrap_or_default();
     let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, has_failed: false };
     let opened = host.open(&path);
     if !matches!(opened, Opened::Ready(..)) {
@@ -117,11 +117,12 @@ fn serve(init: &'static Hook) -> io::Result<()> {
     let last = host.attend(opened, &inbox);
     host.close();
     host.end_root();
+    let last = last.map(|(stream, closing, closed)| (stream, host.kept(&closing, host.news(closed))));
     // A test that comes after this starts another host.
-    let removed = std::fs::remove_file(shared::files::socket(&init.path()));
+    let removed = std::fs::remove_file(files::socket(&init.path()));
     match last {
-        // The send fails if the client has been killed.
-        Some((stream, closed)) => drop(wire::send(&stream, &host.news(closed))),
+        // The send fails if the client has been killed, which fails its test.
+        Some((stream, closed)) => drop(wire::send(&stream, &closed)),
         None => report::after_run(&host.events),
     }
     removed
@@ -145,12 +146,18 @@ fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
     let Ok(Request::Open { test }) = wire::receive(stream) else { return drop(inputs.send(Input::lost(false))) };
     let is_host = test.is_none();
     let _ = inputs.send(Input::Open(test, Arc::clone(stream)));
+    let mut rested = SystemTime::UNIX_EPOCH;
     let last = loop {
         match (wire::receive(stream), SCOPE.get()) {
             (Ok(Request::Diagnose { problem, began, ago }), Some(scope)) => {
                 let _ = wire::send(stream, &diagnose(scope, problem, began, ago));
             }
-            (Ok(Request::Check { test, began, policy }), Some(scope)) => {
+            (Ok(Request::Check { test, began, ended, policy }), Some(scope)) => {
+                // The tests of one process ask one after the other. One wait serves all that had ended before it.
+                if rested <= ended {
+                    rested = SystemTime::now();
+                    io_thread::handle().block_on(scope.come_to_rest());
+                }
                 let _ = wire::send(stream, &check(scope, &test, began, policy));
             }
             (Ok(Request::Close(closing)), _) => {
@@ -165,7 +172,6 @@ fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
 /// Checks the peers after a test that `began` at this time. Returns the crashes that fail the test.
 fn check(scope: &Scope, test: &str, began: SystemTime, policy: Policy) -> Option<Remote> {
     let since = Instant::now().checked_sub(began.elapsed().unwrap_or_default()).unwrap_or(scope.since());
-    io_thread::handle().block_on(scope.come_to_rest());
     io_thread::handle().block_on(scope.finish_crashes());
     scope.add_user(test, since, policy);
     let mut crashes = scope.incidents().judged(since, Context::Test, policy);
@@ -241,7 +247,7 @@ impl Host<'_> {
 
     /// Serves the clients until the group must close. Returns the last client and its reply so far, or `None` if the run
     /// has ended.
-    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<(Arc<UnixStream>, Closed)> {
+    fn attend(&mut self, mut opened: Opened, inbox: &Receiver<Input>) -> Option<(Arc<UnixStream>, Closing, Closed)> {
         let (mut clients, mut hosts, mut has_run_ended) = (0_usize, 0_usize, false);
         while !has_run_ended || hosts > 0 {
             // A send fails if the client has been killed, which its own thread reports.
@@ -260,11 +266,12 @@ impl Host<'_> {
                 Input::Close { closing, is_host, stream } => {
                     (clients, hosts) = (clients - 1, hosts - usize::from(is_host));
                     let closed = self.leave(&closing, clients == hosts);
+                    let closed = self.kept(&closing, closed);
                     // After a failed init hook, the host stays to refuse the other tests and the retries.
                     let is_needed =
                         clients > 0 || !self.remaining.is_empty() || matches!(opened, Opened::FailedBefore(_));
                     match stream {
-                        Some(stream) if closing.is_last || !is_needed => return Some((stream, closed)),
+                        Some(stream) if closing.is_last || !is_needed => return Some((stream, closing, closed)),
                         stream => stream.into_iter().for_each(|stream| drop(wire::send(&stream, &closed))),
                     }
                 }
@@ -289,6 +296,17 @@ impl Host<'_> {
         // The retry of a test that reports a failure of the fixture does not come here.
         if !(*has_failed && *may_retry && closed.failures.is_empty()) {
             self.remaining.retain(|test| !tests.contains(test));
+        }
+        closed
+    }
+
+    /// Keeps the failures in `closed` for the retry of the test that is to report them.
+    fn kept(&self, closing: &Closing, mut closed: Closed) -> Closed {
+        let has_failure = closed.failures.iter().any(|(_, failure)| !failure.is_skip());
+        if let Some(test) = closing.tests.first().filter(|_| has_failure && closing.may_retry && !closing.is_last)
+            && let Err(error) = files::keep_for_retry(&self.init.path(), test, &closed.failures)
+        {
+            closed.warnings.push((self.init.path(), format!("it has failed, but a retry may hide that: {error}")));
         }
         closed
     }

@@ -25,11 +25,6 @@ pub(crate) fn is_process_per_test() -> bool {
     }
 }
 
-/// Whether nextest has run the test of this process before.
-pub(crate) fn is_retry() -> bool {
-    setting::text("NEXTEST_ATTEMPT").is_some_and(|attempt| attempt != "1")
-}
-
 /// Whether nextest may run the test of this process again if it fails. Older versions do not count the attempts.
 pub(crate) fn may_retry() -> bool {
     is_nextest()

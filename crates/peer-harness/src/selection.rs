@@ -12,8 +12,8 @@ use peer_runtime::util::cargo;
 
 use crate::declare::{Group, TESTS};
 
-/// The options of libtest that take a value, besides `--skip`.
-const LIBTEST_OPTIONS: &str = "--logfile --test-threads --color --format --shuffle-seed -Z";
+/// The options of libtest and `peer::main!()` that take a value, besides `--skip`.
+const LIBTEST_OPTIONS: &str = "--logfile --test-threads --color --format --shuffle-seed -Z -j --jobs --junit";
 
 /// The arguments of nextest that leave out no test of an executable that runs: with a value, and without one.
 const NEXTEST_OPTIONS: &str = "-p --package --exclude --bin --example --test --bench -F --features --build-jobs \

@@ -45,11 +45,26 @@ pub enum Incident {
 pub struct InnerCrash {
     pub(crate) text: String,
     pub(crate) location: Option<Location>,
+    /// The signal that has killed the peer, or else its exit status.
+    pub(crate) status: (Option<i32>, i32),
 }
 
 impl InnerCrash {
     /// The mailbox to which a node sends the whole list, whenever that changes.
     pub(crate) const MAILBOX: &str = "peer:inner-crashes";
+
+    pub(crate) fn of(failure: &Judged) -> Option<Self> {
+        let status = match &failure.incident {
+            Incident::Exit(exit) => match exit.ending.exit {
+                Reason::Killed(signal) => (Some(signal), 0),
+                Reason::Exited(status) => (None, status),
+                _ => (None, 1),
+            },
+            Incident::Inner { crash, .. } => crash.status,
+            _ => return None,
+        };
+        Some(Self { text: failure.to_string(), location: failure.location(), status })
+    }
 }
 
 /// Which steps of the end of its scope came before an incident, and may have caused it.
@@ -112,7 +127,15 @@ impl Incident {
             }
             Self::Printed(printed) => printed.facts(follows).map(Facts::Printed),
             Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
-            Self::Inner { crashes, .. } => Some(Facts::Inner { crashes: *crashes }),
+            Self::Inner { crashes, crash: InnerCrash { status: (signal, status), .. }, .. } => {
+                let (exit, crashes) = (&signal.map_or(Reason::Exited(*status), Reason::Killed), *crashes);
+                return judge(Facts::Inner {
+                    crashes,
+                    exit,
+                    is_late: follows.scope_end,
+                    follows_teardown: follows.teardown,
+                });
+            }
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
             Self::Caveat(caveat) => {
                 caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))

@@ -256,7 +256,7 @@ impl Incidents {
         for at in 0..list.entries.len() {
             let judged = list.open(&list.entries[at], context);
             // A user that is still running may not expect what the earlier users have excused.
-            if judged.as_ref().map_or(list.users(&list.entries[at]).is_empty(), |judged| !waits(judged)) {
+            if judged.as_ref().map_or(!list.awaits_users(&list.entries[at]), |judged| !waits(judged)) {
                 list.entries[at].is_settled = true;
                 all.extend(judged);
             }
@@ -306,7 +306,7 @@ impl List {
     }
 
     fn is_fatal(&self, exit: &UnexpectedExit) -> bool {
-        exit.with_facts(Instant::now(), self.end.explains_exit(exit), |end| end.takes_scope_down())
+        exit.with_facts(Instant::now(), self.end.explains_exit(&exit.node, exit.at), |end| end.takes_scope_down())
     }
 
     /// Other tests have no say about the private peers of a test.
@@ -314,11 +314,16 @@ impl List {
         if self.end.is_shared(entry.incident.node(), entry.added) { &entry.users } else { &[] }
     }
 
+    fn awaits_users(&self, entry: &Entry) -> bool {
+        let outlives = |handover: &Handover| handover.covers(entry.incident.node(), entry.added);
+        !entry.users.is_empty() && self.end.handover.as_ref().is_none_or(outlives)
+    }
+
     fn judged(&self, entry: &Entry, context: Context, policy: Policy) -> Option<Judged> {
         let Entry { incident, added, .. } = entry;
         let follows = Follows {
             scope_end: self.end.explains(incident, *added),
-            teardown: self.end.follows_teardown(incident),
+            teardown: self.end.follows_teardown(incident, *added),
             broken_wait: entry.follows_wait,
         };
         let judge = |policy| match entry.in_check {

@@ -28,6 +28,9 @@ pub(crate) enum Facts<'a> {
     /// A peer that a node had started crashed, and that node did not notice. `crashes` is the option of that node.
     Inner {
         crashes: Option<Crashes>,
+        exit: &'a Reason,
+        is_late: bool,
+        follows_teardown: bool,
     },
     /// Any other incident, which is a warning.
     Other(Concern),
@@ -197,7 +200,11 @@ pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judge
         }
         // The node may be about to read the crash, so only the end of the test decides.
         Facts::Inner { .. } if context == Context::Nemesis => Judgement::Asked,
-        Facts::Inner { crashes } => match crashes.unwrap_or(policy.crashes) {
+        Facts::Inner { crashes, exit, is_late, follows_teardown } => match crashes.unwrap_or(policy.crashes) {
+            Crashes::Fail if is_late && !exit.is_trap() => Judgement::Warns(Concern::InFinalStop),
+            Crashes::Fail if follows_teardown && !policy.is_strict && !exit.shows_crash_signal() => {
+                Judgement::Warns(Concern::InTeardown)
+            }
             Crashes::Fail => FAILS,
             Crashes::Report => Judgement::Warns(Concern::Tolerated),
             Crashes::Ignore => Judgement::Asked,

@@ -58,3 +58,8 @@ impl Run {
 pub fn is_nextest(pid: u32) -> bool {
     processes::name(pid) == "cargo-nextest" || processes::arguments(pid).get(1).is_some_and(|it| it == b"nextest")
 }
+
+/// Whether the process `pid` is cargo or nextest.
+pub(crate) fn is_runner(pid: u32) -> bool {
+    processes::name(pid) == "cargo" || is_nextest(pid)
+}

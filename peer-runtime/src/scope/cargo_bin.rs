@@ -22,7 +22,7 @@ use crate::api::options::Exec;
 use crate::origin::build;
 use crate::os::processes::{self, Seen};
 use crate::process::client::{self, Output, SpawnRequest, Stdin};
-use crate::process::run::Run;
+use crate::process::run::{Run, is_runner};
 use crate::util::cargo::{self, BinBuild, Invocation};
 
 /// How long the record of a run is kept.
@@ -93,7 +93,7 @@ fn provide(name: &Path, args: &[OsString], key: &str) -> Result<PathBuf, Error> 
 fn runner_arguments() -> Vec<String> {
     let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
     let mut ancestors = std::iter::successors(Some(Run::own().pid), parent);
-    let runner = ancestors.find(|pid| matches!(&*processes::name(*pid), "cargo" | "cargo-nextest"));
+    let runner = ancestors.find(|pid| is_runner(*pid));
     let words = runner.map(processes::arguments).unwrap_or_default();
     words.iter().skip(1).map(|word| String::from_utf8_lossy(word).into_owned()).collect()
 }

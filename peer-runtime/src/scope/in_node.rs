@@ -22,7 +22,7 @@ pub(super) fn report(scope: &Scope) {
     }
     let mut sent = SENT.lock();
     let crashes = scope.incidents().unsettled().into_iter().filter(|it| it.verdict == Judgement::Fails(None));
-    let crashes = crashes.take(REPORTED).map(|it| InnerCrash { text: it.to_string(), location: it.location() });
+    let crashes = crashes.take(REPORTED).filter_map(|it| InnerCrash::of(&it));
     let earlier = std::mem::replace(&mut *sent, crashes.collect());
     if earlier != *sent {
         node::tell_origin(InnerCrash::MAILBOX, codec::encoded(&*sent));
@@ -32,7 +32,7 @@ pub(super) fn report(scope: &Scope) {
 /// Waits for the crashes that are in progress, so that the end of this node does not hide them.
 pub(crate) fn before_halt() {
     if let Some(root) = current::ROOT_SCOPE.get() {
-        settle::settle_fully(root);
+        settle::settle_dying(root);
         report(root);
     }
 }

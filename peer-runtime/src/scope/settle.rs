@@ -48,6 +48,11 @@ pub fn settle_fully(scope: &Scope) {
     wait_for_ending(peers.into_iter().filter(|peer| peer.process.has_ended()), EXIT_REPORT);
 }
 
+/// Waits until the linked peers of `scope` that cannot recover are gone.
+pub(super) fn settle_dying(scope: &Scope) {
+    wait_for_ending(scope.0.peers.linked().into_iter().filter(|peer| origin::is_dying(peer)), SETTLED_FULLY);
+}
+
 fn wait_for_ending(peers: impl Iterator<Item = Arc<Incarnation>>, limit: Duration) {
     let (mut has_peers, mut exiting) = (false, Vec::new());
     for peer in peers {

@@ -1,6 +1,6 @@
 //! The order in which the peers of an ending scope stop: the reverse of their start, as under an OTP supervisor.
 //!
-//! A peer can depend on those whose start had returned before its own began. Peers whose starts overlap stop together.
+//! A peer can depend on those whose start had returned before its own began. So it stops before those.
 
 use std::ops::Range;
 use std::pin::Pin;

@@ -75,7 +75,11 @@ impl Checker<'_> {
     /// Gives the test the warnings of each kind from the first check that has any.
     fn pass_on(&self, check: &Scope, since: Instant) {
         let mut warnings = check.incidents().judged(since, Context::Test, Policy::default());
-        warnings.retain(|it| it.kind().is_some_and(|kind| !self.passed_on.borrow().contains(&kind)));
+        // No finding covers the crash of a peer that the node has started.
+        warnings.retain(|it| {
+            matches!(it.incident, Incident::Inner { .. })
+                || it.kind().is_some_and(|kind| !self.passed_on.borrow().contains(&kind))
+        });
         self.passed_on.borrow_mut().extend(warnings.iter().filter_map(Judged::kind));
         warnings.into_iter().for_each(|warning| self.test.incidents().add_of_check(warning));
     }

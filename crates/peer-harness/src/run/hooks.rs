@@ -104,13 +104,16 @@ impl Hooks<'_> {
                     let text = "nextest is not an ancestor of this process, so each test runs this shared hook itself";
                     self.sink.note(&init.path(), Note::Caveat(text.to_owned()));
                 }
-                if let Some(failures) = test.as_ref().and_then(|test| files::kept_failures(&init.path(), test)) {
-                    let text = "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
-                    self.sink.note(&init.path(), Note::Problem(text.to_owned()));
-                    return Err(Refusal { verdict: self.report_all(failures), has_failed: true });
+                if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
+                    return Err(refusal);
                 }
                 let (client, opened) =
                     Client::open(init, test.clone(), self.cancel).map_err(|why| self.refuse(init, why))?;
+                // The earlier attempt may have been killed while its host was closing.
+                if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
+                    self.leave_host(&client, &init.path(), Vec::from_iter(test), true);
+                    return Err(refusal);
+                }
                 let failed = match opened {
                     Opened::Ready(bytes, policy) => match (codec.decode)(&bytes) {
                         Ok(value) => {
@@ -128,6 +131,14 @@ impl Hooks<'_> {
             }
             None => self.open_here(branch, around, show),
         }
+    }
+
+    /// Repeats the failures of a shared fixture that have failed an earlier attempt of `test` under nextest.
+    fn earlier_attempt(&self, init: &Hook, test: Option<&str>) -> Option<Refusal> {
+        let failures = files::kept_failures(&init.path(), test?)?;
+        let text = "this shared fixture has failed in an earlier attempt, and a retry does not undo that";
+        self.sink.note(&init.path(), Note::Problem(text.to_owned()));
+        Some(Refusal { verdict: self.report_all(failures), has_failed: true })
     }
 
     /// Runs the init hook in this process.
@@ -230,7 +241,6 @@ impl Hooks<'_> {
     /// Leaves a shared fixture, and reports what its host has found. Returns the number of failures.
     fn leave_host(&self, client: &Client, owner: &str, tests: Vec<String>, has_failed: bool) -> usize {
         let (is_last, may_retry) = (!Run::own().outlives_this_process(), runner::may_retry());
-        let retried = tests.first().filter(|_| may_retry && !is_last).cloned();
         let Closed { failures, warnings, notes } = match client.close(Closing { tests, has_failed, may_retry, is_last })
         {
             Ok(closed) => closed,
@@ -242,11 +252,6 @@ impl Hooks<'_> {
         warnings.into_iter().for_each(|(name, text)| self.sink.note(&name, Note::Caveat(text)));
         notes.into_iter().for_each(|text| self.sink.note("", Note::Problem(text)));
         let count = failures.iter().filter(|(_, failed)| !failed.is_skip()).count();
-        if let Some(Err(error)) =
-            retried.filter(|_| count > 0).map(|test| files::keep_for_retry(owner, &test, &failures))
-        {
-            self.sink.note(owner, Note::Caveat(format!("it has failed, but a retry may hide that: {error}")));
-        }
         if count > 0 && !has_failed && runner::is_process_per_test() {
             let text = "this test has passed; it fails for the shared hook, for which nextest has no result of its own";
             self.sink.note("", Note::Problem(text.to_owned()));

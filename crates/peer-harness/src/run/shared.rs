@@ -98,7 +98,11 @@ impl Client {
     pub(super) fn check(&self, test: &Scope) -> Option<Remote> {
         let (began, policy) = (SystemTime::now() - test.since().elapsed(), test.incidents().policy());
         // The loss of the host is reported when the client closes.
-        self.ask(&Request::Check { test: test.name().to_owned(), began, policy }, Some(DIAGNOSIS)).ok()?
+        self.ask(
+            &Request::Check { test: test.name().to_owned(), began, ended: SystemTime::now(), policy },
+            Some(DIAGNOSIS),
+        )
+        .ok()?
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {

@@ -8,7 +8,6 @@ use peer_base::diag::reason::Reason;
 
 use crate::api::incident::{Dropped, Incident};
 use crate::api::teardown::{GAP, ServerDrop};
-use crate::api::unexpected_exit::UnexpectedExit;
 use crate::api::warning::{Policy, Warning};
 
 /// An exit within this time of the test's return may follow from the drop of the test's variables.
@@ -47,22 +46,29 @@ pub(crate) struct Handover {
     pub(crate) shared: Vec<Arc<str>>,
 }
 
+impl Handover {
+    /// Whether what `node` did at `time` concerns the executable.
+    pub(super) fn covers(&self, node: Option<&str>, time: Instant) -> bool {
+        time > self.at || self.shared.iter().any(|it| Some(&**it) == node)
+    }
+}
+
 /// A wait at a barrier that has failed because the scope has ended.
 struct BrokenWait {
     at: Instant,
-    /// Whether the node has neither printed a report since then, nor begun a wait for another test.
-    is_last_event: bool,
+    /// How many of the node's broken waits have not been followed by a report, or by a wait for another test.
+    open: usize,
 }
 
 impl ScopeEnd {
     pub(super) fn break_wait(&mut self, node: &str) {
-        let first = BrokenWait { at: Instant::now(), is_last_event: true };
-        self.broken_waits.entry(node.to_owned()).or_insert(first).is_last_event = self.handover.is_none();
+        let wait = self.broken_waits.entry(node.to_owned()).or_insert(BrokenWait { at: Instant::now(), open: 0 });
+        wait.open = if self.handover.is_none() { wait.open + 1 } else { 0 };
     }
 
     /// Records a printed report of `node`. Returns whether it is the first event after a broken wait.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
-        self.broken_waits.get_mut(node).is_some_and(|wait| std::mem::take(&mut wait.is_last_event))
+        self.broken_waits.get_mut(node).filter(|wait| wait.open > 0).map(|wait| wait.open -= 1).is_some()
     }
 
     pub(super) fn dropped(&mut self, server: &ServerDrop) {
@@ -70,8 +76,8 @@ impl ScopeEnd {
         self.drops.truncate(DROPS);
     }
 
-    pub(super) fn follows_teardown(&self, incident: &Incident) -> bool {
-        matches!(incident, Incident::Exit(exit) if self.is_in_teardown(&exit.node, exit.at))
+    pub(super) fn follows_teardown(&self, incident: &Incident, time: Instant) -> bool {
+        exit_of(incident, time).is_some_and(|(node, at)| self.is_in_teardown(node, at))
     }
 
     pub(super) fn is_in_teardown(&self, node: &str, at: Instant) -> bool {
@@ -99,21 +105,20 @@ impl ScopeEnd {
 
     /// Whether the end of the scope may have caused `incident`, which was recorded at `time`.
     pub(super) fn explains(&self, incident: &Incident, time: Instant) -> bool {
-        if let Incident::Exit(exit) = incident {
-            return self.explains_exit(exit);
+        if let Some((node, at)) = exit_of(incident, time) {
+            return self.explains_exit(node, at);
         }
         let Some(wait) = incident.node().and_then(|node| self.broken_waits.get(node)) else { return false };
         wait.at <= time && self.handover.as_ref().is_none_or(|handover| time <= handover.at)
     }
 
-    pub(super) fn explains_exit(&self, exit: &UnexpectedExit) -> bool {
-        self.stops.iter().any(|(since, others)| exit.at > *since && !others.iter().any(|name| **name == *exit.node))
+    pub(super) fn explains_exit(&self, node: &str, at: Instant) -> bool {
+        self.stops.iter().any(|(since, others)| at > *since && !others.iter().any(|name| **name == *node))
     }
 
     /// Whether other tests may have been using `node` at `time`.
     pub(super) fn is_shared(&self, node: Option<&str>, time: Instant) -> bool {
-        let has = |handover: &Handover| time > handover.at || handover.shared.iter().any(|it| Some(&**it) == node);
-        self.is_open || self.handover.as_ref().is_some_and(has)
+        self.is_open || self.handover.as_ref().is_some_and(|handover| handover.covers(node, time))
     }
 
     /// Returns the policy of whoever owns `node` at `time`. `own` is the policy of the scope.
@@ -126,12 +131,21 @@ impl ScopeEnd {
                 allowed.fold(handover.policy, |policy, kind| policy.allowing(&[kind]))
             }
             // The test is only one of the users of this peer.
-            Some(handover) if !self.is_open && self.is_shared(node, time) => handover.policy.and(Policy {
+            Some(handover) if !self.is_open && handover.covers(node, time) => handover.policy.and(Policy {
                 is_strict: own.is_strict,
                 forbids_leaks: own.forbids_leaks,
                 ..Policy::default()
             }),
             _ => own,
         }
+    }
+}
+
+/// The peer and the time of an exit that was recorded at `time`.
+fn exit_of(incident: &Incident, time: Instant) -> Option<(&str, Instant)> {
+    match incident {
+        Incident::Exit(exit) => Some((&exit.node, exit.at)),
+        Incident::Inner { node, .. } => Some((node, time)),
+        _ => None,
     }
 }

@@ -182,8 +182,8 @@ pub enum Crashes {
 /// `exit` runs the destructors of C libraries while other threads still use them.
 ///
 /// # The final stop
-/// When a test ends, its peers stop in the reverse order of their first start, as under an OTP supervisor. Peers whose
-/// starts overlap stop together, as do the `nodes` of a test. The kill after the time-out is a warning only if the peer
+/// When a test ends, its peers stop in the reverse order of their first start, as under an OTP supervisor. Peers that
+/// were started with `join!` stop together, as do the `nodes` of a test. The kill after the time-out is a warning only if the peer
 /// has the option `shutdown`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Shutdown {

@@ -31,16 +31,13 @@ use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
 use crate::os::{self, loader, processes};
 
-/// The test runners that leave their test processes running when the runner is killed.
-const RUNNERS: &[&str] = &["cargo", "cargo-nextest"];
-
 /// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();
 
 /// Records `parent`, the parent process of this test executable, if it is a test runner. The keeper kills this process
 /// when that runner ends. This function runs before `main`.
 pub fn run_by(parent: u32) {
-    if RUNNERS.contains(&&*processes::name(parent)) {
+    if crate::process::run::is_runner(parent) {
         RUNNER.get_or_init(|| parent);
     }
 }

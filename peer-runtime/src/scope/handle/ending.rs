@@ -110,11 +110,10 @@ impl Scope {
         // If the scope is ended more than once, the first reason is kept.
         self.0.peers.close(|| drop(self.0.ended.set(why.to_owned())));
         self.0.mailboxes.close(&self.text_of_end());
-        let nodes = self.0.peers.nodes();
-        let names = nodes.iter().map(|node| &*node.identity.name);
-        names
-            .filter(|name| !self.0.barriers.waits_of(name).is_empty())
-            .for_each(|name| self.incidents().break_wait(name));
+        for node in self.0.peers.nodes() {
+            let name = &node.identity.name;
+            self.0.barriers.waits_of(name).iter().for_each(|_| self.incidents().break_wait(name));
+        }
         self.0.barriers.close(&format!("{}: {why}", self.text_of_end()));
         self.network().heal_at_end().await;
     }

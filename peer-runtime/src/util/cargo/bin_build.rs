@@ -63,7 +63,7 @@ impl<'a> BinBuild<'a> {
         let is_of_run =
             ["CARGO", "NEXTEST"].iter().any(|it| path_in(&format!("{it}_BIN_EXE_{}", self.name.display())).is_some());
         let run = if is_of_run || self.runner.is_empty() { None } else { Selection::of_run(&self.runner) };
-        NOT_BUILT.lock().insert(program.clone(), run.map(|run| run.features.join(" ")));
+        NOT_BUILT.lock().insert(program.clone(), run.map(|run| run.features.join(" ")).filter(|it| !it.is_empty()));
         program
     }
 
@@ -77,18 +77,19 @@ impl<'a> BinBuild<'a> {
             && directory.is_some()
             && let Some(run) = Selection::of_run(&self.runner)
         {
-            let (selected, start) =
-                run.for_binary(&self.name.to_string_lossy(), &chosen.packages).ok_or_else(|| {
-                    let flags = [run.packages, run.features].concat().join(" ");
-                    format!(
-                        "`cargo tree {flags}` does not show the features of this run; name those of the binary: \
+            // Even without flags, a dev-dependency may enable features.
+            if let Some((selected, start)) = run.for_binary(&self.name.to_string_lossy(), &chosen.packages) {
+                flags = selected;
+                // The working directory stays, because the caller's arguments may have relative paths.
+                flags.push(format!("--manifest-path={}", start.join("Cargo.toml").display()));
+            } else if !run.features.is_empty() {
+                let flags = [run.packages, run.features].concat().join(" ");
+                return Err(format!(
+                    "`cargo tree {flags}` does not show the features of this run; name those of the binary: \
                      `({:?}, [\"--features\", \"..\"])`",
-                        self.name
-                    )
-                })?;
-            flags = selected;
-            // The working directory stays, because the caller's arguments may have relative paths.
-            flags.push(format!("--manifest-path={}", start.join("Cargo.toml").display()));
+                    self.name
+                ));
+            }
         }
         Ok(Invocation { args: self.arguments(&flags), directory })
     }

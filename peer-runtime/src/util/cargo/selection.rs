@@ -43,7 +43,7 @@ impl Selection {
         found
     }
 
-    /// Returns the selection of this run, if it has flags for features. `runner` has the arguments of cargo or nextest.
+    /// Returns the selection of this run. `runner` has the arguments of cargo or nextest.
     /// If they do not describe the build, only the features of this executable's own package are known.
     pub(super) fn of_run(runner: &[String]) -> Option<Self> {
         let of_executable = || {
@@ -51,7 +51,7 @@ impl Selection {
             Some([test_target::own_features(&package)?, vec![format!("--package={package}")]].concat())
         };
         let words = expanded(runner.to_vec(), alias).or_else(of_executable)?;
-        Some(Self::parse(&words)).filter(|run| !run.features.is_empty())
+        Some(Self::parse(&words))
     }
 
     /// Returns the flags that build `binary` with the features of this run, and the directory in which they apply.
@@ -87,7 +87,7 @@ impl Selection {
             ([&self.packages[..], &self.features].concat(), others.filter(|it| it.is_selected).collect())
         } else {
             // As in cargo, a flag such as `--all-features` does not apply to a package that the run does not select.
-            (vec!["--workspace".to_owned()], others.collect())
+            (vec!["--workspace".to_owned()], used.iter().collect())
         };
         // `cargo build` ignores dev-dependencies, so the features that pass through them must be named.
         let features = members.iter().flat_map(|it| {
@@ -190,9 +190,9 @@ mod tests {
         for (run, line, chosen, expected) in [
             ("--all --all-features", "0|a,default|kv v1 (/kv)", "", "--workspace --all-features --features=kv/a"),
             ("--no-default-features", "0||kv v1 (/kv)", "", "--no-default-features"),
-            ("-p e2e --all-features", "", "", "--workspace"),
-            ("-p e2e -F slow", "1|a|kv v1 (/kv) (*)", "", "--workspace --features=kv/a"),
-            ("-p e2e -F slow", "1|of-registry|kv v0", "", "--workspace"),
+            ("-p e2e --all-features", "", "", "--workspace --features=e2e/slow"),
+            ("-p e2e -F slow", "1|a|kv v1 (/kv) (*)", "", "--workspace --features=e2e/slow --features=kv/a"),
+            ("-p e2e -F slow", "1|of-registry|kv v0", "", "--workspace --features=e2e/slow"),
             ("--all -F slow,a", "0|a|kv v1 (/kv)", "--package=kv", "--features=kv/a"),
         ] {
             let (run, tree) = (Selection::parse(&words(run)), format!("0|slow|e2e v1 (/e2e)\n{line}"));

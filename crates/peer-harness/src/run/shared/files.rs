@@ -29,6 +29,11 @@ pub(crate) fn socket(init: &str) -> PathBuf {
     path(init, None)
 }
 
+/// Records that the hook `init` has a host. Returns whether that is its first one in this run.
+pub(crate) fn is_first_host(init: &str) -> bool {
+    fs::File::create_new(socket(init).with_extension("opened")).is_ok()
+}
+
 /// Keeps the failures that `test` reports for a fixture. Its retry would otherwise pass, and the run with it.
 pub(crate) fn keep_for_retry(init: &str, test: &str, failures: &Failures) -> io::Result<()> {
     fs::write(path(init, Some(test)), codec::encoded(failures))

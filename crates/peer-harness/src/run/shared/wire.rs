@@ -23,7 +23,7 @@ pub(crate) enum Request {
     /// delay of the request does not hide its first events.
     Diagnose { problem: Problem, began: SystemTime, ago: Duration },
     /// A test has ended with this policy. The reply is an `Option<Remote>` with the crashes that fail the test.
-    Check { test: String, began: SystemTime, policy: Policy },
+    Check { test: String, began: SystemTime, ended: SystemTime, policy: Policy },
     /// The last request. The reply is [`Closed`].
     Close(Closing),
 }

@@ -129,6 +129,12 @@ impl Reader {
         let stage = match (self.open.as_ref().map(|open| open.stage), rest) {
             // A line that merely looks like an error must not interrupt another report.
             (Some(Stage::Awaiting(Rest::Summary) | Stage::AfterSummary(_)), Rest::Proof(_)) => return,
+            // Nor does an underline in the message of Go or Python.
+            (Some(Stage::AfterTraceback { .. } | Stage::Awaiting(Rest::Proof("goroutine "))), Rest::Proof(_))
+                if report.message.is_empty() =>
+            {
+                return;
+            }
             (Some(Stage::AfterAbort), _) if report.kind == Kind::Abort => return,
             (Some(Stage::AfterTraceback { is_chained: true }), Rest::Traceback) | (_, Rest::Proof(_)) => {
                 Some(Stage::Awaiting(rest))

@@ -146,3 +146,12 @@ fn a_report_explains_only_its_own_exit() {
     assert_eq!(explained("Exception in thread \"kv\" x"), [0; 5]);
     assert_eq!(explained("Segmentation fault"), [0, 0, 1, 1, 1]);
 }
+
+#[test]
+fn an_underline_in_a_message_does_not_end_its_report() {
+    let python = "Traceback (most recent call last):\n  File \"kv.py\", line 2, in <module>\ndb.Syntax: selec\n  ^\n";
+    let chained = format!("{python}\nDuring handling of the above exception, another exception occurred:\n\n{python}");
+    for text in [&*chained, "panic: syntax:\n\tselec\n\t^\n\ngoroutine 1 [running]:\n"] {
+        assert_eq!(read(text).len(), 1, "{text}");
+    }
+}
