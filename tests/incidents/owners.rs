@@ -4,7 +4,7 @@ use std::sync::{Barrier, LazyLock, Mutex, OnceLock, mpsc};
 
 use peer::block_on;
 use peer::prelude::*;
-use support::{Ran, command, driven, run, until, variable};
+use support::{Ran, command, driven, run, variable};
 
 use crate::strict::{is_silent, panic_in_background};
 
@@ -19,7 +19,7 @@ fn disturb(node: &Peer) {
         return block_on(node.call(panic_in_background, ())).unwrap();
     }
     node.cast(give_up, ());
-    block_on(until("it is down", async || format!("{node:?}").contains("Down")));
+    block_on(eventually(support::DEADLINE, async || format!("{node:?}").contains("Down"))).unwrap();
 }
 
 /// Runs the two tests of a module at the same time, in strict mode.

@@ -83,8 +83,8 @@ async fn driven_restarts() -> peer::Result {
 
 #[test]
 fn a_restart_in_a_loop_leaks_nothing() {
-    // The peers print too much to show.
-    let ran = run(driven!("driven_restarts", unhurried).stderr(Stdio::null())).passed();
+    // The peers print too much to show. With a single test, every thread would belong to that test.
+    let ran = run(driven!("driven_restarts", unhurried).arg("another_test").stderr(Stdio::null())).passed();
     ran.says(&["running 1 test"]);
     assert_eq!(ran.text().matches("200 restarts: ").count(), 2, "{}", ran.text());
 }

@@ -89,7 +89,7 @@ fn lines(ran: &Ran) -> Vec<&str> {
 fn leaks_are_reported() {
     let ran = captured("driven_leak_is_reported").passed();
     let [line] = lines(&ran)[..] else { panic!("{}", ran.text()) };
-    says(line, &["driven_leak_is_reported`: it-fault-leaks", "`sleep 1000`"]);
+    says(line, &["driven_leak_is_reported`", "it-fault-leaks", "`sleep 1000`"]);
 
     let ran = captured("driven_leak_is_reported_with_a_failure").failed();
     ran.says(&["no quorum"]);

@@ -129,9 +129,10 @@ async fn driven_followers(nodes: Nodes) -> peer::Result {
     for node in nodes.iter().skip(1) {
         node.call(follow, (port, "exits before its halt".to_owned())).await?;
     }
-    // The signal that stops this one has no effect, so it always exits.
+    // The signal that stops this one has no effect, and its leader stops first. So it always exits.
     let last = ct_peer!({ shutdown: Shutdown::Signal(Signal::Usr1, DEADLINE) }).await?;
     last.call(ignore_usr1, ()).await?;
+    let port = ct_peer!().await?.call(lead, ()).await?;
     Ok(last.call(follow, (port, LOST.to_owned())).await?)
 }
 

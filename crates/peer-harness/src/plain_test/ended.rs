@@ -19,7 +19,7 @@ const UNDECIDED_BYTES: u64 = 256 << 20;
 /// How many of the last lines of such a test's peers are kept.
 const UNDECIDED_LINES: usize = 100;
 
-const FULL_REPORT: &str = "for a full report, make the test a `#[peer_test]`, or let it panic or return `peer::Result`";
+const FULL_REPORT: &str = "a test gets a full report only if it panics, returns `peer::Result`, or is a `#[peer_test]`";
 
 pub(super) struct Ended {
     pub(super) scope: Scope,
@@ -120,8 +120,8 @@ pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
             lines.iter().fold(format!("\n---- {test} ----\n"), |text, line| text + &format!("{line}\n"))
         };
         let file = report::save_output(&outputs.iter().map(section).collect::<String>());
-        let file = file.map(|file| format!("; the last output of its peers is in {}", file.display()));
-        let text = format!("if a failed test has no report: {FULL_REPORT}{}", file.unwrap_or_default());
+        let file = file.map(|file| format!("; the last output of the other tests' peers is in {}", file.display()));
+        let text = format!("{FULL_REPORT}{}", file.unwrap_or_default());
         report::print_note("", &Note::Problem(text));
     }
     let Some(parent) = kept.first().and_then(|first| first.parent()) else { return };

@@ -4,10 +4,12 @@
 use std::path::PathBuf;
 
 use peer_base::util::sanitize;
+use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
 use peer_report::report::{Attempt, Report};
 
+use super::libtest::Libtest;
 use super::{length, plain};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::report::notes;
@@ -20,7 +22,11 @@ pub(crate) struct PlainReport {
 
 impl PlainReport {
     /// Renders the failure of the test `name`, and writes its bundle.
-    pub(crate) fn new(name: &str, outcome: AttemptOutcome) -> Self {
+    pub(crate) fn new(name: &str, mut outcome: AttemptOutcome) -> Self {
+        // Only the report of a panic stands next to the output that libtest has captured.
+        if !Libtest::default().is_live() && !matches!(outcome.attempt.problem, Some(Problem::Panicked(_))) {
+            outcome.attempt.output.iter_mut().for_each(|line| line.is_shown = false);
+        }
         let mut finished = Finished::new(name, Subject::PlainTest, outcome.attempt.verdict(), vec![outcome]);
         finished.add_rerun();
         #[cfg(feature = "harness")]

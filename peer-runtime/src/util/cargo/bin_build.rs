@@ -141,8 +141,11 @@ mod tests {
         let line = |built: &'static str, output: &'static str, extra: &[&str]| {
             let extra: Vec<OsString> = extra.iter().map(Into::into).collect();
             let (built, output) = (Profile(built.as_ref()), Profile(output.as_ref()));
-            let build = BinBuild { name: "kv".as_ref(), extra: &extra, runner: vec!["test".to_owned()], built, output };
-            build.invocation().unwrap().args[2..].join(" ".as_ref()).into_string().unwrap()
+            let build = BinBuild { name: "kv".as_ref(), extra: &extra, runner: Vec::new(), built, output };
+            build.arguments(&Vec::from_iter(extra.is_empty().then(|| "--workspace".to_owned())))[2..]
+                .join(" ".as_ref())
+                .into_string()
+                .unwrap()
         };
         assert_eq!(
             line("/t/debug", "/t/debug", &[]),
