@@ -289,7 +289,7 @@ impl fmt::Display for Problem {
                 f.write_str(&lines.join("\n"))?;
                 exits.iter().find_map(|exit| exit.dropped.as_ref()).map_or(Ok(()), |it| write!(f, "\n  note: {it}"))?;
                 if exits.iter().any(|exit| !exit.was_stopping) {
-                    f.write_str("\n  help: if the test expects this exit, wait for it with the peer's `gone()`")?;
+                    f.write_str("\n  help: if the test expects this exit, await the peer's `gone()`, or give it the option `crashes`")?;
                 }
                 if exits.iter().any(|exit| exit.has_hung) {
                     f.write_str(

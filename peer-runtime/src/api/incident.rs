@@ -179,7 +179,10 @@ pub enum Dropped {
 impl fmt::Display for Dropped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Server(node) => write!(f, "the test had just dropped `{node}`, which may be the reason"),
+            Self::Server(node) => write!(
+                f,
+                "the test had just dropped `{node}`, which may be the reason; drop a server after those that need it"
+            ),
             Self::Variables => f.write_str(
                 "it exited as the test returned, so the reason may be that the test dropped something that it needs, \
                  such as a directory or a connection",

@@ -166,11 +166,13 @@ impl Ended {
         match crash {
             Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
             Some(Problem::Warned { .. }) => {}
+            Some(_) if outcome.attempt.has_proof() => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The
             // crash may also have happened after that report was written.
-            Some(crash) if !outcome.attempt.has_proof() => {
-                report::print_note(scope.name(), &Note::Problem(crash.to_string()))
+            Some(Problem::UnnoticedCrash(exits)) => {
+                exits.into_iter().for_each(|exit| report::print_note(scope.name(), &Note::Problem(exit.text)));
             }
+            Some(crash) => report::print_note(scope.name(), &Note::Problem(crash.to_string())),
             None if is_silent => {
                 let error = Problem::error(format!("see libtest's output for the reason\n\n{FULL_REPORT}"));
                 outcome = evidence::with_problem(&scope, outcome, error);

@@ -253,7 +253,7 @@ impl Hooks<'_> {
         notes.into_iter().for_each(|text| self.sink.note("", Note::Problem(text)));
         let count = failures.iter().filter(|(_, failed)| !failed.is_skip()).count();
         if count > 0 && !has_failed && runner::is_process_per_test() {
-            let text = "this test has passed; it fails for the shared hook, for which nextest has no result of its own";
+            let text = "this test has passed; it fails because of the shared hook, for which nextest has no result";
             self.sink.note("", Note::Problem(text.to_owned()));
         }
         self.report_all(failures);

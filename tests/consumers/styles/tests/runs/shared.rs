@@ -91,7 +91,7 @@ fn a_failed_end_hook_is_reported_if_a_filter_leaves_tests_out() {
 fn a_failed_end_hook_fails_the_run_despite_retries() {
     let ran = Run::start(Runner::Nextest, "hooks", &["shared", "--retries=2"], 1, "end_fails").finish();
     assert!(!ran.has_passed && ran.steps() == ["init", "test", "test", "end"], "{}", ran.text);
-    assert!(ran.text.contains("it fails for the shared hook"), "{}", ran.text);
+    assert!(ran.text.contains("it fails because of the shared hook"), "{}", ran.text);
 }
 
 #[test]
