@@ -260,7 +260,7 @@ fn an_unnoticed_crash_fails_a_test_that_passes() {
     let crashed = &format!("` {}: {}", wording::WENT_DOWN, Reason::Killed(9));
     for test in ["driven_masked", "driven_last_moment", "driven_overlooked", "driven_unawaited", "driven_restarted"] {
         let ran = run(&mut driven!(test)).failed();
-        ran.says(&["passed, but a node crashed unnoticed:\n", crashed, "wait for it with the peer's `gone()`"]);
+        ran.says(&["passed, but a node crashed unnoticed:\n", crashed, "await the peer's `gone()`"]);
     }
     run(&mut driven!("driven_masked_report"))
         .passed()
