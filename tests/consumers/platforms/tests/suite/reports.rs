@@ -55,7 +55,8 @@ async fn a_deadlock_times_out_and_with_glibc_has_its_line() -> peer::Result {
 
 #[test]
 fn a_thread_belongs_to_its_test_or_the_run_warns() {
-    let output = child::command("reports::on_a_thread").arg("--nocapture").output().unwrap();
+    // With a single test, every thread would belong to that test.
+    let output = child::command("reports::on_a_thread").args(["another_test", "--nocapture"]).output().unwrap();
     let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert!(output.status.success(), "{text}");
     assert_eq!(text.contains("a thread does not belong to the test that has started it"), is_portable(), "{text}");
