@@ -70,7 +70,8 @@ impl Plan {
         let exe = std::env::current_exe().unwrap();
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
         let test = self.test;
-        let nocapture = ["--exact", "--ignored", test, "--nocapture", "--test-threads=1"];
+        // With a single name, every thread would belong to the test, and a console could not fill up.
+        let nocapture = ["--exact", "--ignored", test, "another_test", "--nocapture", "--test-threads=1"];
         let mut command = Command::new(if self.way.has_cargo() { cargo.into() } else { exe });
         if !self.way.has_cargo() {
             // Cargo does not run this origin. With the inherited variable, each failing origin would start
