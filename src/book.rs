@@ -45,6 +45,7 @@ macros! {
     node_remote
     peer_test
     peer_group
+    shared
     init_per_group
     end_per_group
     init_per_testcase

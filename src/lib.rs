@@ -92,7 +92,7 @@ pub use peer_runtime::{
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Clock, Disk, Endpoint, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_runtime::{TestWriter, test_writer};
+pub use peer_runtime::{TestWriter, at_end, test_name, test_writer};
 
 #[cfg(feature = "test")]
 #[doc(hidden)]
@@ -104,7 +104,7 @@ pub use peer_macros::{__ct_peer, __ct_peer_name};
 #[cfg(feature = "test")]
 pub use peer_macros::{
     end_per_group, end_per_suite, end_per_testcase, init_per_group, init_per_suite, init_per_testcase,
-    peer_test as test,
+    peer_test as test, shared,
 };
 
 // Rustdoc drops the aliases of an item that it inlines from another crate, but keeps those of the re-export.

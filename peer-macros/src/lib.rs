@@ -15,6 +15,7 @@ mod path;
 mod peer_group;
 mod peer_test;
 mod remote;
+mod shared;
 mod start_option;
 
 use proc_macro::TokenStream;
@@ -41,6 +42,12 @@ pub fn peer_test(arguments: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn peer_group(arguments: TokenStream, item: TokenStream) -> TokenStream {
     peer_group::expand(arguments.into(), item.into()).into()
+}
+
+#[doc = include_str!("docs/shared.md")]
+#[proc_macro_attribute]
+pub fn shared(arguments: TokenStream, item: TokenStream) -> TokenStream {
+    shared::expand(arguments.into(), item.into()).into()
 }
 
 #[doc = include_str!("docs/init_per_group.md")]

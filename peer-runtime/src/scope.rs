@@ -4,6 +4,7 @@
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod barriers;
 mod cargo_bin;
+mod cleanups;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod conclusion;
 pub(crate) mod console;
@@ -43,7 +44,8 @@ pub use cargo_bin::cargo_bin;
 pub use conclusion::{Conclusion, Occasion};
 pub use console::Show;
 pub use current::{
-    Entered, Threads, allow, checked, entered, existing, free_port, priv_dir, root, scope, start, start_link,
+    Entered, Threads, allow, at_end, checked, entered, existing, free_port, priv_dir, root, scope, start, start_link,
+    test_name,
 };
 pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, note};
 pub use eventually::eventually;

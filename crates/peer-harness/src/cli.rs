@@ -65,7 +65,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     // twice: once immediately, and once in the report of the failed test.
     let take = if under_nextest { scope::take_panic::<false> } else { scope::take_panic::<true> };
     panic::record_panics(PanicOutput::Capture(take));
-    failure::observe(scope::settle_test);
+    failure::observe(crate::run::shared::uses::settle_test);
     quit::watch();
     ending::arm();
     let cancel = Cancel::default();

@@ -20,6 +20,8 @@ use peer_runtime::{os, scope};
 use super::event::{EventSink, Note};
 use super::outcome::{Consequences, Ended};
 use super::plain_test::ended;
+use super::run::shared::uses;
+use super::run::shared::wire::Checked;
 use super::{report, runner, running};
 
 /// The exit status of a failed run. Libtest uses the same.
@@ -153,6 +155,9 @@ fn conclude(status: c_int) {
     for scope in remaining.iter().chain(&unfinished) {
         print(Consequences::of(scope.incidents().settle(ended.context(), |_| false), ended));
     }
+    let Checked { failures, warnings } = uses::check_rest();
+    print(Consequences { problem: None, warnings });
+    failures.iter().for_each(|failure| print(Consequences { problem: failure.problem(), warnings: Vec::new() }));
     if ended::any_has_crash() {
         fail_run();
     }

@@ -35,6 +35,7 @@ mod running;
 mod scenario;
 mod selection;
 mod settings;
+mod shared_call;
 mod single;
 mod skip;
 mod stock;
@@ -55,6 +56,8 @@ pub mod private {
         Body, BodyFuture, Flavor, FromInputs, GROUPS, Group, HOOKS, Hook, HookFuture, Infallible, Inputs, Kind, Leaks,
         Moment, Repeat, Requirement, Returned, Role, TESTS, Test, Until, ended, outcome, run, synchronous,
     };
+    pub use crate::declare::{SHARED, SharedFunction, SharedResult, SharedValue, decode_argument, encode_argument};
+    pub use crate::shared_call::call_shared;
     pub use crate::skip::ct_peer_or_skip;
     pub use crate::stock::run_test;
 }

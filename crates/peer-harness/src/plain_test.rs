@@ -36,6 +36,7 @@ use self::running::PlainTest;
 use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};
 use super::event::Note;
+use super::run::shared::uses;
 use super::selection::Selection;
 use super::{ending, outcome, report, runner};
 
@@ -188,7 +189,7 @@ fn settle() {
     if scope::has_survivors() || !scope::stale_handles().is_empty() {
         scope::scope();
     }
-    scope::settle_test();
+    uses::settle_test();
     flush();
 }
 

@@ -19,6 +19,7 @@ mod worker;
 
 pub(crate) use attempt::{Surroundings, TIMETRAP, scaled};
 pub(crate) use cancel::Cancel;
+pub(crate) use group_scope::GroupScope;
 pub(crate) use hooks::{Hooks, Open};
 pub(crate) use lasting::{Due, take_due};
 pub(crate) use options::Options;

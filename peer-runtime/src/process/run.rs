@@ -19,6 +19,7 @@ pub struct Run {
 }
 
 static OWN: OnceLock<Run> = OnceLock::new();
+static WHOLE: OnceLock<Run> = OnceLock::new();
 
 impl Run {
     /// Returns the run of nextest, or else the run of this executable.
@@ -27,9 +28,16 @@ impl Run {
         OWN.get_or_init(|| Self::of_nextest().unwrap_or_else(alone))
     }
 
-    /// Makes this process a part of `self`, which a test process has passed to it.
-    pub fn join(self) {
-        OWN.get_or_init(|| self);
+    /// Like [`own`](Self::own), but all executables and doctests of one `cargo test` are one run.
+    pub fn whole() -> &'static Self {
+        let own = Self::own();
+        WHOLE.get_or_init(|| (!own.outlives_this_process()).then(Self::of_cargo).flatten().unwrap_or(own.clone()))
+    }
+
+    /// Makes this process a part of the runs that a test process has passed to it.
+    pub fn join(own: Self, whole: Self) {
+        OWN.get_or_init(|| own);
+        WHOLE.get_or_init(|| whole);
     }
 
     /// Whether the run goes on after this process has exited.
@@ -37,12 +45,19 @@ impl Run {
         self.pid != std::process::id()
     }
 
+    /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo and the test. Any other
+    /// process there has started a run of its own.
+    fn of_cargo() -> Option<Self> {
+        let own = processes::arguments(std::process::id()).into_iter().next()?;
+        let is_wrapper = |pid| processes::name(pid) == "rustdoc" || processes::arguments(pid).contains(&own);
+        let pid = ancestors().find(|pid| !is_wrapper(*pid)).filter(|pid| is_runner(*pid))?;
+        Some(Self { pid, id: format!("{pid} {:?}", processes::start_time(pid)) })
+    }
+
     fn of_nextest() -> Option<Self> {
-        let (id, parent) = (setting::text("NEXTEST_RUN_ID")?, std::os::unix::process::parent_id());
+        let id = setting::text("NEXTEST_RUN_ID")?;
         // A wrapper script may stand between nextest and the test.
-        let ancestors =
-            std::iter::successors(Some(parent), |pid| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0));
-        for pid in ancestors {
+        for pid in ancestors() {
             match &*processes::name(pid) {
                 _ if is_nextest(pid) => return Some(Self { pid, id }),
                 // A test has started another run, which has inherited the variable.
@@ -52,6 +67,11 @@ impl Run {
         }
         None
     }
+}
+
+fn ancestors() -> impl Iterator<Item = u32> {
+    let parent = |pid: &u32| Seen::read(*pid).map(|it| it.parent).filter(|it| *it > 0);
+    std::iter::successors(Some(std::os::unix::process::parent_id()), parent)
 }
 
 /// Whether the process `pid` is nextest. Under any file name, its first argument is that of a cargo subcommand.

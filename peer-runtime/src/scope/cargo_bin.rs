@@ -21,7 +21,7 @@ use super::time_off::BUILDS;
 use crate::api::options::Exec;
 use crate::origin::build;
 use crate::os::processes::{self, Seen};
-use crate::process::client::{self, Output, SpawnRequest, Stdin};
+use crate::process::client::{Output, SpawnRequest, Stdin};
 use crate::process::run::{Run, is_runner};
 use crate::util::cargo::{self, BinBuild, Invocation};
 
@@ -104,9 +104,7 @@ fn once_for_run(
     key: &str,
     build: impl FnOnce() -> Result<PathBuf, String>,
 ) -> io::Result<Result<PathBuf, String>> {
-    // The test executables of one `cargo test` have cargo as their parent.
-    let of_cargo = client::runner().filter(|_| !Run::own().outlives_this_process());
-    let run = of_cargo.map_or_else(|| Run::own().id.clone(), |pid| format!("{pid} {:?}", processes::start_time(pid)));
+    let run = &Run::whole().id;
     let (records, failed) = (folder.join("runs"), |record: &Path| record.with_extension("failed"));
     fs::create_dir_all(&records)?;
     // One lock for all builds, because they may write the same executable.

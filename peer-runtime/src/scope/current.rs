@@ -159,8 +159,8 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 ///   connection or a time-out.
 /// - Named mailboxes, barriers and a network end with the first test. Give a shared node an [`Address`](crate::Address)
 ///   instead.
-/// - Under nextest, each test has a process of its own, and so starts its own server. A hook with
-///   `#[init_per_suite(shared)]` starts only one.
+/// - Under nextest, each test has a process of its own, and so starts its own server. A function with
+///   `#[peer::shared]` starts only one.
 pub fn start(options: impl Into<StartOptions>) -> Start {
     scope().start(options.into(), false)
 }
@@ -271,6 +271,52 @@ pub fn free_port() -> Result<u16, Error> {
 /// ```
 pub fn allow(kind: Warning) {
     scope().incidents().add_policy(Policy::default().allowing(&[kind]));
+}
+
+/// Calls `cleanup` after the calling test and its linked peers have ended. The argument says whether the test has passed.
+///
+/// Needs the feature `test`.
+///
+/// With it, a helper removes what it has made for one test on a shared server, and the test needs no guard. In a hook or
+/// a shared function, the call follows the end of the group or of the run.
+///
+/// ```
+/// fn new_queue() -> String {
+///     let name = peer::random_name("queue");
+///     let queue = name.clone();
+///     peer::at_end(move |has_passed| {
+///         if has_passed {
+///             println!("deleting {queue}");
+///         }
+///     });
+///     name
+/// }
+/// # assert!(new_queue().starts_with("queue"));
+/// ```
+///
+/// The newest cleanup runs first. Each runs on a thread of its own, without a runtime and without a time limit. A panic
+/// there is printed, but fails no test, so put checks into an end hook. Nothing runs if the test's process is killed.
+///
+/// Libtest does not reveal the result of a plain `#[test]`. In a process with several tests, such a test counts as passed
+/// unless it panics or returns the error of a `peer::Result`. If one of a test's peers outlives it, the cleanups wait
+/// until the executable exits, and get the result of that executable.
+pub fn at_end(cleanup: impl FnOnce(bool) + Send + 'static) {
+    let scope = scope();
+    scope.0.loans.add(loan());
+    scope.at_end(cleanup);
+}
+
+/// Returns the name of the calling test, as its runner prints it. Use it to name what a helper makes for that test.
+///
+/// Needs the feature `test`.
+///
+/// Outside a test, the result names the group, the shared function or the program.
+///
+/// ```
+/// assert_eq!(peer::test_name(), "this program");
+/// ```
+pub fn test_name() -> String {
+    scope().name().to_owned()
 }
 
 /// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local

@@ -9,6 +9,7 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::node;
 
 use super::barriers::Barriers;
+use super::cleanups::Cleanups;
 use super::console::Console;
 use super::console::Show;
 use super::lane::Lane;
@@ -59,6 +60,7 @@ pub(super) struct ScopeState {
     pub(super) loans: Loans,
     pub(super) teardown: Teardown,
     time_off: TimeOff,
+    cleanups: Cleanups,
     network: ScopeNetwork,
     records: records::Records,
     explorations: explorations::Explorations,
@@ -112,6 +114,7 @@ impl Scope {
             loans: Loans::default(),
             teardown: Teardown::default(),
             time_off: TimeOff::default(),
+            cleanups: Cleanups::default(),
             records: records::Records::new(),
             explorations: Default::default(),
             trial: OnceLock::new(),

@@ -38,7 +38,12 @@ impl Nested {
             }
             Scope::end(&[&ending], Occasion::DuringTest { why: "its check ended" }).await;
             ending.forget_peers();
-            let remove = move || resources::remove(&directory).and(resources::remove_short_links(&directory));
+            let remove = move || {
+                ending
+                    .run_cleanups(true)
+                    .and(resources::remove(&directory))
+                    .and(resources::remove_short_links(&directory))
+            };
             // Whatever cannot be removed now is removed with the parent's directory.
             let _ = tokio::task::spawn_blocking(remove).await;
             drop(starting);

@@ -20,7 +20,7 @@ struct Taken {
 }
 
 impl TimeOff {
-    pub(super) fn during<T>(&self, activity: impl FnOnce() -> T) -> T {
+    pub fn during<T>(&self, activity: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         self.0.lock().current.push(began);
         let result = activity();

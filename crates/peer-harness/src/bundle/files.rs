@@ -83,12 +83,23 @@ struct Found {
 
 impl Files {
     /// Copies the directories of a test and of its groups, and the files that `nodes` write outside these directories.
-    pub(crate) fn copy(own: Option<PathBuf>, groups: impl Iterator<Item = PathBuf>, nodes: &[Footprint]) -> Self {
+    /// The `shared` directories have the data of all tests, so only their logs are copied.
+    pub(crate) fn copy(
+        own: Option<PathBuf>,
+        groups: impl Iterator<Item = PathBuf>,
+        shared: BTreeSet<PathBuf>,
+        nodes: &[Footprint],
+    ) -> Self {
         let mut files = Self::default();
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
         let folders: VecDeque<_> = own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect();
         let roots: Vec<PathBuf> = folders.iter().filter_map(|(folder, _)| folder.canonicalize().ok()).collect();
         let mut found = files.walk(folders);
+        let shared =
+            shared.into_iter().zip(1..).map(|(directory, number)| (directory, format!("shared-logs/{number}")));
+        let is_in_logs = |file: &Path| file.parent().is_some_and(|it| it.ends_with("log") || it.ends_with("logs"));
+        let all = Self::default().walk(shared.collect()).into_iter();
+        found.extend(all.filter(|file| is_log(&file.source) || is_in_logs(&file.source)));
         let elsewhere: BTreeSet<_> = nodes.iter().flat_map(changed_directories).collect();
         for directory in elsewhere.into_iter().filter(|it| !roots.iter().any(|root| it.starts_with(root))) {
             // Do not copy this directory: it may be `HOME` or `/tmp`, and contain unrelated files.

@@ -11,6 +11,7 @@ use peer_node::protocol::registry::SourceLocation;
 
 use super::body::{BodyError, Outcome};
 use super::fixture::{Codec, Kind, Shareable, Value};
+use super::group::GROUPS;
 use super::inputs::{Inputs, Requirement};
 use super::moment::Moment;
 
@@ -52,6 +53,17 @@ impl Hook {
             Some((_, module)) if !self.moment.is_of_suite() => format!("{module}::{name}"),
             _ => name.to_owned(),
         }
+    }
+
+    /// The module of the hook's group, which is empty for the suite. Outside any group, a hook around each test belongs to
+    /// the suite if it stands in the root of the crate or beside a hook of the suite.
+    pub(crate) fn group(&self) -> &'static str {
+        let is_of_suite = self.moment.is_of_suite()
+            || matches!(self.moment, Moment::InitPerTestcase | Moment::EndPerTestcase)
+                && GROUPS.iter().all(|group| group.module != self.module)
+                && (!self.module.contains("::")
+                    || HOOKS.iter().any(|other| other.moment.is_of_suite() && other.module == self.module));
+        if is_of_suite { "" } else { self.module }
     }
 
     /// The type of the fixture that the hook returns, if any.

@@ -72,7 +72,8 @@ impl AttemptOutcome {
             let peers = scope.and_outer().flat_map(Scope::peers).chain(scope.shared_peers());
             let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
-            self.contents.files = Some(bundle::Files::copy(scope.directory(), groups, &nodes));
+            self.contents.files =
+                Some(bundle::Files::copy(scope.directory(), groups, scope.shared_directories(), &nodes));
         }
     }
 

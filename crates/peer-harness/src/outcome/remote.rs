@@ -40,6 +40,12 @@ impl From<Attempt> for Remote {
     }
 }
 
+impl From<Problem> for Remote {
+    fn from(problem: Problem) -> Self {
+        Attempt { problem: Some(problem), ..Attempt::default() }.into()
+    }
+}
+
 impl Remote {
     pub(crate) fn is_skip(&self) -> bool {
         self.problem.as_ref().is_some_and(Problem::is_skip)
@@ -98,6 +104,6 @@ impl Remote {
         attempt.comments.extend(self.comments);
         attempt
             .comments
-            .extend(self.directory.map(|it| format!("the directory of its shared fixture: {}", it.display())));
+            .extend(self.directory.map(|it| format!("the directory of its shared servers: {}", it.display())));
     }
 }

@@ -9,8 +9,9 @@ use peer_runtime::scope::Scope;
 
 use super::evidence;
 use crate::event::Note;
-use crate::outcome::AttemptOutcome;
+use crate::outcome::{AttemptOutcome, Remote};
 use crate::report::{self, PlainReport};
+use crate::run::shared::uses;
 
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
@@ -32,6 +33,8 @@ pub(super) struct Ended {
     pub(super) outcome: AttemptOutcome,
     /// The crash that fails the run, or the warnings that do so in strict mode.
     pub(super) crash: Option<Problem>,
+    /// The evidence for `crash`, if it comes from shared servers.
+    pub(super) of_hosts: Vec<Remote>,
     /// The lines to print if the test has passed.
     pub(super) warnings: Vec<String>,
     /// The lines to print if the test has failed.
@@ -44,9 +47,12 @@ struct Waiting {
     bytes: u64,
     /// The last output of each test that has had peers and gets no report.
     outputs: Vec<(String, Vec<Line>)>,
+    /// Whether a test that gets no report has used shared servers.
+    has_shared_output: bool,
 }
 
-static WAITING: Mutex<Waiting> = Mutex::new(Waiting { tests: Vec::new(), bytes: 0, outputs: Vec::new() });
+static WAITING: Mutex<Waiting> =
+    Mutex::new(Waiting { tests: Vec::new(), bytes: 0, outputs: Vec::new(), has_shared_output: false });
 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
 pub(super) fn add(mut test: Ended) {
@@ -68,12 +74,20 @@ pub(super) fn add(mut test: Ended) {
         let last = output.split_off(output.len().saturating_sub(UNDECIDED_LINES));
         WAITING.lock().outputs.push((scope.name().to_owned(), last));
     }
+    if !test.seems_failed() {
+        WAITING.lock().has_shared_output |= uses::has_any(&scope);
+        run_cleanups(&scope, true);
+    }
     if test.seems_failed() || !scope.has_other_hosts() && scope.directory().is_some_and(|own| reserve(&own)) {
         WAITING.lock().tests.push(test);
     } else {
         report::print_cleared(scope.name(), scope.clear(true));
     }
     scope.forget_peers();
+}
+
+fn run_cleanups(scope: &Scope, has_passed: bool) {
+    report::print_cleared(scope.name(), scope.run_cleanups(has_passed).map(|()| None));
 }
 
 fn print_warnings(scope: &Scope, lines: Vec<String>) {
@@ -114,7 +128,10 @@ pub(crate) fn any_has_crash() -> bool {
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
-    let outputs = std::mem::take(&mut WAITING.lock().outputs);
+    let mut outputs = std::mem::take(&mut WAITING.lock().outputs);
+    if has_failed_test && WAITING.lock().has_shared_output {
+        outputs.extend(uses::outputs());
+    }
     if has_failed_test && !outputs.is_empty() {
         let section = |(test, lines): &(String, Vec<Line>)| {
             lines.iter().fold(format!("\n---- {test} ----\n"), |text, line| text + &format!("{line}\n"))
@@ -149,6 +166,7 @@ impl Ended {
         } else {
             self.reports.iter().for_each(PlainReport::withdraw);
         }
+        run_cleanups(&scope, !has_report);
         let cleared = scope.clear(has_passed);
         scope.forget_peers();
         match cleared {
@@ -161,10 +179,13 @@ impl Ended {
     }
 
     fn report(self, has_failed: bool) {
-        let is_silent = !self.seems_failed() && evidence::is_worth_a_report(&self.outcome);
-        let Self { scope, mut reports, mut outcome, crash, .. } = self;
+        let is_silent = !self.seems_failed() && evidence::is_worth_a_report(&self.scope, &self.outcome);
+        let Self { scope, mut reports, mut outcome, crash, of_hosts, .. } = self;
         match crash {
-            Some(crash) if !has_failed => outcome = evidence::with_problem(&scope, outcome, crash),
+            Some(crash) if !has_failed => {
+                outcome = evidence::with_problem(&scope, outcome, crash);
+                of_hosts.into_iter().for_each(|remote| remote.add_to(&mut outcome.attempt));
+            }
             Some(Problem::Warned { .. }) => {}
             Some(_) if outcome.attempt.has_proof() => {}
             // Print the crash in a separate note, for two reasons. Libtest may have hidden the report of the panic. The

@@ -8,6 +8,7 @@ use peer_runtime::scope::{self, Scope};
 
 use crate::outcome::{AttemptOutcome, Peers};
 use crate::run::nemesis;
+use crate::run::shared::uses;
 
 /// Takes a snapshot of the test's peers and notes its directory. If there is a `problem`, also captures the peers'
 /// stacks.
@@ -27,8 +28,11 @@ pub(super) fn now(scope: &Scope, problem: Option<Problem>) -> AttemptOutcome {
 }
 
 /// Whether a report would add anything to what libtest prints.
-pub(super) fn is_worth_a_report(outcome: &AttemptOutcome) -> bool {
-    outcome.peers.has_any() || outcome.attempt.directory.is_some() || !scope::stale_handles().is_empty()
+pub(super) fn is_worth_a_report(scope: &Scope, outcome: &AttemptOutcome) -> bool {
+    uses::has_any(scope)
+        || outcome.peers.has_any()
+        || outcome.attempt.directory.is_some()
+        || !scope::stale_handles().is_empty()
 }
 
 /// Completes `outcome` with the nodes' files, their output and the first cause.
@@ -39,6 +43,7 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
     outcome.attempt.drop_repeated_output();
     if let Some(at) = outcome.failed_at {
         outcome.diagnose(scope, at);
+        uses::add_evidence(scope, &mut outcome.attempt, at);
     }
     outcome.add_shared_output(scope);
     outcome.add_facts();

@@ -71,7 +71,7 @@ fn report_defect(scope: &Scope, age: Duration) -> bool {
 fn report_interrupted() {
     for scope in ending::plain_tests() {
         let outcome = evidence::now(&scope, Some(Problem::Interrupted));
-        if evidence::is_worth_a_report(&outcome) {
+        if evidence::is_worth_a_report(&scope, &outcome) {
             let report = PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome));
             report.print();
             report.confirm();

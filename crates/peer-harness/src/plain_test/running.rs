@@ -14,8 +14,10 @@ use super::ended::{self, Ended};
 use super::evidence;
 use super::hang::Alarm;
 use crate::event::Note;
-use crate::outcome::{Consequences, Peers};
+use crate::outcome::{Consequences, Peers, Remote};
 use crate::report::{Forwarded, Libtest, PlainReport};
+use crate::run::shared::uses;
+use crate::run::shared::wire::Checked;
 use crate::selection::Selection;
 use crate::{ending, outcome, report};
 
@@ -97,7 +99,8 @@ impl PlainTest {
         }
         let scope = self.scope.clone();
         let report = threads::run_apart("peer-report", move || {
-            let outcome = Some(evidence::now(&scope, Some(problem))).filter(evidence::is_worth_a_report)?;
+            let outcome =
+                Some(evidence::now(&scope, Some(problem))).filter(|it| evidence::is_worth_a_report(&scope, it))?;
             report::flush_live();
             Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
         });
@@ -164,7 +167,7 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     let before_guards = (is_alone && problem.is_none()).then(|| Peers::before_teardown(&scope)).flatten();
     let mut outcome = evidence::now(&scope, problem);
     outcome.peers = before_guards.filter(|_| !scope.incidents().has_failure()).unwrap_or(outcome.peers);
-    if !evidence::is_worth_a_report(&outcome) {
+    if !evidence::is_worth_a_report(&scope, &outcome) {
         outcome.attempt.problem = None;
     } else if outcome.attempt.problem.is_some() {
         outcome.keep_files(&scope);
@@ -178,10 +181,13 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     let incidents = scope.conclude(Occasion::without_deadline("the test ended"), Context::Test).incidents;
     // Only the end of the process shows whether a test that panicked has passed.
     let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
+    let Checked { failures: of_hosts, warnings: shared } = uses::check(&scope);
+    let problem = of_hosts.first().and_then(Remote::problem).or(problem);
     let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
     if outcome.attempt.problem.is_some() {
         outcome = evidence::diagnosed(&scope, outcome);
     }
     let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;
-    Ended { is_alone, scope, reports, outcome, crash, warnings, remarks }
+    let [warnings, remarks] = [warnings, remarks].map(|own| [own, shared.clone()].concat());
+    Ended { is_alone, scope, reports, outcome, crash, of_hosts, warnings, remarks }
 }

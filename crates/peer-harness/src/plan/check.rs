@@ -80,13 +80,13 @@ fn check_places(problems: &mut Vec<String>) {
     let mut hooks: Vec<&Hook> = HOOKS.iter().collect();
     sort::by_key(&mut hooks, |hook| hook.place);
     for (index, hook) in hooks.iter().enumerate() {
-        let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.moment.is_of_suite());
+        let (name, place, is_of_suite) = (hook.moment.name(), hook.place, hook.group().is_empty());
         if !is_of_suite && !GROUPS.iter().any(|group| group.module == hook.module) {
             problems.push(format!(
                 "`#[{name}]` ({place}) is outside of any group: move it directly into a module with `#[peer_group]`"
             ));
         }
-        let is_same = |other: &&&Hook| other.moment == hook.moment && (is_of_suite || other.module == hook.module);
+        let is_same = |other: &&&Hook| other.moment == hook.moment && other.group() == hook.group();
         if let Some(first) = hooks[..index].iter().find(is_same) {
             let owner = if is_of_suite { "target" } else { "group" };
             problems.push(format!(

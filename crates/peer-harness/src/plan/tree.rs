@@ -43,9 +43,7 @@ impl Branch {
     }
 
     fn new(group: &'static Group) -> Self {
-        let find = |moment: Moment| {
-            HOOKS.iter().find(|hook| hook.moment == moment && (moment.is_of_suite() || hook.module == group.module))
-        };
+        let find = |moment: Moment| HOOKS.iter().find(|hook| hook.moment == moment && hook.group() == group.module);
         let [init, end] = group.moments().map(find);
         let [init_case, end_case] = [Moment::InitPerTestcase, Moment::EndPerTestcase].map(find);
         Self { group, init, end, init_case, end_case, items: Vec::new() }

@@ -15,7 +15,8 @@ use super::booting::Booting;
 use super::cancel::Cancel;
 use super::group_scope::{drop_job, hook_job};
 use super::nemesis::Run;
-use super::shared::Client;
+use super::shared::wire::Checked;
+use super::shared::{Client, uses};
 use super::worker::{Job, OwnNetwork, Purpose, Worker};
 use crate::concurrent::Presence;
 use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
@@ -102,6 +103,7 @@ pub(super) fn run(
     let scope = worker.scope().clone();
     let _present = Presence::of_scope(&scope);
     scope.incidents().add_policy(around.policy.and(test.policy()));
+    around.hosts.iter().for_each(|host| uses::add(&scope, Arc::clone(host)));
     on_start(&scope);
     let since = Instant::now();
     let (passing, mut passed) = (Passed::new(Mutex::new(Some(Vec::new()))), Vec::new());
@@ -126,10 +128,10 @@ pub(super) fn run(
     teardown.keep_files_of_failure();
     let why = if teardown.outcome.attempt.problem.is_some() { "the test failed" } else { "the test ended" };
     let conclusion = teardown.worker.conclude(why, ended(test, &teardown.outcome));
-    let mut of_hosts: Vec<_> = around.hosts.iter().filter_map(|host| host.check(&scope)).collect();
+    let Checked { failures: mut of_hosts, warnings } = uses::check(&scope);
     let failed_at = teardown.failed_at;
     let mut outcome = teardown.join(timeouts::now());
-    apply(test, &mut outcome, conclusion, note);
+    apply(test, &mut outcome, conclusion, warnings, note);
     of_hosts.retain(|_| ended(test, &outcome) != Ended::Failed);
     outcome.attempt.problem = of_hosts.first().and_then(Remote::problem).or(outcome.attempt.problem);
     let passes = test.should_panic.accepts(outcome.attempt.problem.as_ref());
@@ -152,7 +154,7 @@ pub(super) fn run(
         peer_runtime::scope::settle_fully(&scope);
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
-        around.hosts.iter().for_each(|host| host.add_evidence(&mut outcome.attempt, scope.since(), at));
+        uses::add_evidence(&scope, &mut outcome.attempt, at);
         outcome.add_facts();
     }
     outcome.attempt.comments.splice(0..0, scope.comments());
@@ -330,14 +332,21 @@ fn ended(test: &Test, outcome: &AttemptOutcome) -> Ended {
     }
 }
 
-/// Lets the incidents of the test's scope replace a pass or a skip, and reports the warnings.
-fn apply(test: &Test, outcome: &mut AttemptOutcome, conclusion: Conclusion, note: impl Fn(Note)) {
+/// Lets the incidents of the test's scope replace a pass or a skip, and reports its warnings and those `of_hosts`.
+fn apply(
+    test: &Test,
+    outcome: &mut AttemptOutcome,
+    conclusion: Conclusion,
+    of_hosts: Vec<String>,
+    note: impl Fn(Note),
+) {
     if let Some(error) = conclusion.lost_network {
         let consequence = outcome.attempt.problem.replace(Problem::NotRun(error.to_string()));
         outcome.attempt.comments.extend(consequence.map(|problem| problem.to_string()));
     }
     let ended = ended(test, outcome);
     let Consequences { problem, warnings } = Consequences::of(conclusion.incidents, ended);
+    let warnings = [warnings, of_hosts].concat();
     if ended != Ended::Failed {
         warnings.iter().for_each(|line| note(Note::Caveat(line.clone())));
     }

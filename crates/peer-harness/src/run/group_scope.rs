@@ -1,4 +1,4 @@
-//! The scope of a group or of the suite, and the worker that runs its hooks.
+//! The scope of a group, the suite or a shared function, and the worker that runs its hooks.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -13,8 +13,11 @@ use peer_runtime::scope::{Scope, Show};
 
 use super::cancel::Cancel;
 use super::nemesis;
+use super::shared::uses;
 use super::worker::{Job, OwnNetwork, Purpose, Worker};
-use crate::declare::{Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, synchronous};
+use crate::declare::{
+    Arguments, Encoded, Fixtures, Flavor, Hook, Inputs, Moment, RuntimeSpec, SharedFunction, synchronous,
+};
 use crate::event::{EventSink, Note};
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Raised, claim_panic};
 
@@ -23,14 +26,14 @@ const FINISHED: &str = "its group has finished";
 
 /// The scope of a group. It owns the peers that the group's init hook started, and keeps them running until the group
 /// ends.
-pub(super) struct GroupScope {
+pub(crate) struct GroupScope {
     worker: Worker,
     /// Whether the report of a failed hook has already mentioned the group's directory.
     has_reported_directory: bool,
 }
 
 impl GroupScope {
-    pub(super) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
+    pub(crate) fn new(name: &str, show: Option<Show>, cancel: &Cancel, outer: &[Scope], needs_network: bool) -> Self {
         let spec = RuntimeSpec { flavor: Flavor::MultiThread, worker_threads: None };
         let worker = Worker::new(name, spec, show, cancel, outer, needs_network.then_some(OwnNetwork { seed: None }));
         // Several tests may share the group's nodes, so only nodes take part in the group's barriers.
@@ -38,7 +41,7 @@ impl GroupScope {
         Self { worker, has_reported_directory: false }
     }
 
-    pub(super) fn scope(&self) -> &Scope {
+    pub(crate) fn scope(&self) -> &Scope {
         self.worker.scope()
     }
 
@@ -61,6 +64,35 @@ impl GroupScope {
         let purpose = if is_end { Purpose::Cleanup } else { Purpose::Work };
         let result = self.worker.run(limit, purpose, hook_job(hook, inputs));
         result.map(|value| fixtures.and(value)).map_err(|problem| self.failed(problem, since.elapsed()))
+    }
+
+    /// Runs a shared function in place of an init hook. Returns its encoded result, or a skip, or an error as text.
+    pub(crate) fn run_function(
+        &mut self,
+        function: &'static SharedFunction,
+        arguments: Arguments,
+        limit: Duration,
+    ) -> Result<Vec<u8>, Problem> {
+        let job: Job = Box::new(|| Box::pin(async { Ok(Some(Arc::new((function.run)(arguments).await) as _)) }));
+        let mut problem = match self.worker.run(limit, Purpose::Work, job) {
+            Ok(value) => {
+                let result = value.and_then(|it| it.downcast_ref::<Encoded>().cloned());
+                return result.expect("the job returns this type").map_err(Problem::error);
+            }
+            Err(problem) => problem,
+        };
+        claim_panic(&mut problem, self.scope(), false);
+        Err(Problem::error(match (&problem, problem.location()) {
+            (Problem::Skipped(_), _) => return Err(problem),
+            (Problem::TimedOut(_), _) => {
+                format!(
+                    "{problem}\nif it needs more time, write `#[peer::shared(timetrap = \"10m\")]` at {}",
+                    function.place
+                )
+            }
+            (_, Some(location)) => format!("{problem}\nat {location}"),
+            (_, None) => problem.to_string(),
+        }))
     }
 
     /// Drops the fixtures on the thread that ran the hooks. Leaks the fixtures if a hook is still blocking that thread.
@@ -109,6 +141,7 @@ impl GroupScope {
         outcome.note_tracing();
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
+        uses::add_evidence(&scope, &mut outcome.attempt, failed_at);
         outcome.add_facts();
         nemesis::add_evidence(&mut outcome, &scope);
         Box::new(outcome)

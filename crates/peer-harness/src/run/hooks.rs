@@ -18,7 +18,7 @@ use super::cancel::Cancel;
 use super::group_scope::GroupScope;
 use super::permits::Permit;
 use super::results::Results;
-use super::shared::wire::{Closed, Closing, Failures, Opened};
+use super::shared::wire::{Address, Closed, Closing, Failures, Opened, Request};
 use super::shared::{Client, files};
 use super::tally::Tally;
 use crate::declare::{Fixtures, Hook, Value};
@@ -107,8 +107,10 @@ impl Hooks<'_> {
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
                     return Err(refusal);
                 }
-                let (client, opened) =
-                    Client::open(init, test.clone(), self.cancel).map_err(|why| self.refuse(init, why))?;
+                let address = Address { name: init.path(), socket: files::socket(&init.path()), is_hook: true };
+                let request = Request::Open { test: test.clone(), arguments: Vec::new() };
+                let (client, opened) = Client::open(address, Some(&init.path()), &request, self.cancel)
+                    .map_err(|why| self.refuse(init, why))?;
                 // The earlier attempt may have been killed while its host was closing.
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
                     self.leave_host(&client, &init.path(), Vec::from_iter(test), true);
@@ -124,7 +126,7 @@ impl Hooks<'_> {
                         Err(why) => self.refuse(init, Problem::error(format!("its fixture cannot be decoded: {why}"))),
                     },
                     Opened::Refused(remote) => self.refusal(&init.path(), remote.into_outcome()),
-                    Opened::FailedBefore(test) => self.failed_before(init, &test),
+                    Opened::FailedBefore { test, .. } => self.failed_before(init, &test),
                 };
                 self.leave_host(&client, &init.path(), Vec::from_iter(test), failed.has_failed);
                 Err(failed)

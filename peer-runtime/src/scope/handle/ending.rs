@@ -55,6 +55,7 @@ impl Scope {
 
     /// Like [`clear`](Self::clear), but does not keep the directory for surviving peers.
     pub fn clear_now(&self, passed: bool) -> io::Result<Option<PathBuf>> {
+        let cleaned = self.0.cleanups.run(passed);
         self.0.resources.ports.give_back();
         let own = &self.0.resources.priv_dir;
         let leases = self.0.peers.host_leases();
@@ -64,7 +65,18 @@ impl Scope {
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> =
             here.iter().flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps))).collect();
-        Ok(own.end(!passed)?.or_else(|| there.into_iter().next()))
+        let kept = own.end(!passed)?.or_else(|| there.into_iter().next());
+        if kept.is_some() { Ok(kept) } else { cleaned.map(|()| None) }
+    }
+
+    /// Calls `cleanup` when the scope is cleared, with whether its owner has passed.
+    pub fn at_end(&self, cleanup: impl FnOnce(bool) + Send + 'static) {
+        self.0.cleanups.add(Box::new(cleanup));
+    }
+
+    /// Runs the cleanups of a scope whose directory has another lifetime, unless a surviving peer may need them to wait.
+    pub fn run_cleanups(&self, passed: bool) -> io::Result<()> {
+        if self.is_needed() { Ok(()) } else { self.0.cleanups.run(passed) }
     }
 
     /// Waits until the peers that have begun to exit are gone, so that all their crashes are recorded. In a test, this

@@ -1,5 +1,6 @@
 //! The data that a scope records for its test's report, and the methods that read this data.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -31,6 +32,7 @@ pub(super) struct Records {
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
     panics: Panics,
+    shared_directories: Mutex<Vec<PathBuf>>,
 }
 
 impl Records {
@@ -40,6 +42,7 @@ impl Records {
             bands: Mutex::new(BoundedLog::new(BANDS)),
             attachments: Mutex::default(),
             panics: Panics::new(),
+            shared_directories: Mutex::default(),
         }
     }
 }
@@ -77,6 +80,15 @@ impl Scope {
 
     pub fn directory(&self) -> Option<PathBuf> {
         self.0.resources.priv_dir.made()
+    }
+
+    /// Records that the test uses shared servers of another process, which have this directory.
+    pub fn add_shared_directory(&self, directory: PathBuf) {
+        self.0.records.shared_directories.lock().push(directory);
+    }
+
+    pub fn shared_directories(&self) -> BTreeSet<PathBuf> {
+        self.and_outer().flat_map(|scope| scope.0.records.shared_directories.lock().clone()).collect()
     }
 
     pub fn comment(&self, text: String) {

@@ -1,4 +1,4 @@
-//! The files through which the processes of a run find a shared fixture, and remember its failures.
+//! The files through which the processes of a run find a host, and remember its failures.
 
 use std::ffi::OsString;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -13,15 +13,25 @@ use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
 
 use super::wire::Failures;
+use crate::declare::Arguments;
 use crate::runner;
 
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";
 
-fn path(init: &str, test: Option<&str>) -> PathBuf {
-    let (Run { pid, id }, mut hasher) = (Run::own(), DefaultHasher::new());
-    (id, runner::iteration(), name::own_path(), init, test).hash(&mut hasher);
+fn in_run(Run { pid, id }: &Run, key: impl Hash) -> PathBuf {
+    let mut hasher = DefaultHasher::new();
+    (id, key).hash(&mut hasher);
     user_dir::for_sockets().join(format!("{PREFIX}{pid}-{:016x}", hasher.finish()))
+}
+
+fn path(init: &str, test: Option<&str>) -> PathBuf {
+    in_run(Run::own(), (runner::iteration(), name::own_path(), init, test))
+}
+
+/// The socket of the host that runs the shared function `id` with these arguments.
+pub(crate) fn of_call(id: &str, arguments: &Arguments) -> PathBuf {
+    in_run(Run::whole(), (id, arguments))
 }
 
 /// The socket of the host that runs the hook `init` for this run.

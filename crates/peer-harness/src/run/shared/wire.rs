@@ -1,7 +1,8 @@
-//! The messages between a test process and the host of a shared fixture. Both run the same executable.
+//! The messages between a test process and the host of a shared hook or function. Both come from one build.
 
 use std::io::{self, Read, Write};
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use peer_node::api::codec;
@@ -10,22 +11,59 @@ use peer_runtime::api::warning::Policy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::declare::Arguments;
 use crate::outcome::Remote;
 
-/// The first argument of a host. The path of the hook, and the pid and the id of the run follow it.
+/// The first argument of a host. The hook or function follows it, and the pid and id of its own and of the whole run.
 pub(crate) const HOST: &str = "--peer-fixture";
+
+/// Where a host listens.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Address {
+    /// The name of the hook or the function.
+    pub(crate) name: String,
+    pub(crate) socket: PathBuf,
+    pub(crate) is_hook: bool,
+}
 
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// The first request. `test` is `None` if the client is the host of a nested group. The reply is [`Opened`].
-    Open { test: Option<String> },
+    /// The first request. `test` is `None` if the client is no test, or knows the result of the function already. The
+    /// reply is [`Opened`] with [`Reach`].
+    Open { test: Option<String>, arguments: Arguments },
+    /// A test is failing, so the host reads what its peers have printed. It is the only request on its connection, so that
+    /// it waits for no other one. The reply is `()`.
+    Drain,
     /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
     /// delay of the request does not hide its first events.
     Diagnose { problem: Problem, began: SystemTime, ago: Duration },
-    /// A test has ended with this policy. The reply is an `Option<Remote>` with the crashes that fail the test.
+    /// A test has ended with this policy. The reply is [`Checked`].
     Check { test: String, began: SystemTime, ended: SystemTime, policy: Policy },
-    /// The last request. The reply is [`Closed`].
+    /// Of a function: a check will follow on this connection. The reply is `()`.
+    Use,
+    /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what no test has seen.
+    CheckRest { policy: Policy },
+    /// Of a function: the reply has the last lines of its peers.
+    Output,
+    /// Of a function: a user has failed, so the directory stays. The reply is `()`.
+    Keep,
+    /// Of a hook: the last request. The reply is [`Closed`].
     Close(Closing),
+}
+
+/// What the users of a host can reach through it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Reach {
+    pub(crate) directory: Option<PathBuf>,
+    /// The shared functions that it has called, directly or not.
+    pub(crate) functions: Vec<Address>,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Checked {
+    /// The incidents that fail the test.
+    pub(crate) failures: Vec<Remote>,
+    pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -42,10 +80,19 @@ pub(crate) struct Closing {
 pub(crate) enum Opened {
     /// The encoded fixture, and the policy that the tests inherit from the init hook.
     Ready(Vec<u8>, Policy),
-    /// The init hook has failed or skipped.
+    /// The init hook or the function has failed or skipped.
     Refused(Box<Remote>),
-    /// The init hook has failed, and this test has reported it.
-    FailedBefore(String),
+    /// It has failed, and `test` has reported that. `headline` is the first line of the error.
+    FailedBefore { test: String, headline: String },
+}
+
+impl Opened {
+    /// If this is a failure, returns what the other tests get after `test` has got it.
+    pub(crate) fn after(&self, test: &str) -> Option<Self> {
+        let Self::Refused(remote) = self else { return None };
+        let headline = remote.problem().filter(|it| !it.is_skip())?.to_string().lines().take(1).collect();
+        Some(Self::FailedBefore { test: test.to_owned(), headline })
+    }
 }
 
 /// Failures of hooks, each with the path of its hook.

@@ -1,5 +1,6 @@
 //! Runs the other targets of this crate under libtest and nextest, and reads what they print.
 
+mod functions;
 mod programs;
 mod run;
 mod selections;

@@ -19,7 +19,8 @@ pub enum Runner {
 
 pub const RUNNERS: [Runner; 2] = [Runner::Libtest, Runner::Nextest];
 
-const TARGETS: [&str; 6] = ["selected", "failures", "own_runner", "threads", "hooks", "hooks_main"];
+const TARGETS: [&str; 8] =
+    ["functions", "functions_main", "selected", "failures", "own_runner", "threads", "hooks", "hooks_main"];
 
 pub const WORKSPACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -74,9 +75,26 @@ impl Run {
                 [&["env", "-C", WORKSPACE, env!("CARGO"), "nextest", "run"], &same_build()[..], &options].concat()
             }
         };
+        Self::with_server(&command, filters, mode)
+    }
+
+    /// Lets cargo or nextest run several targets, on two threads.
+    pub fn of_targets(runner: Runner, targets: &[&str], filters: &[&str], mode: &str) -> Self {
+        LazyLock::force(&BUILT);
+        let mut command = vec!["env", "-C", WORKSPACE, "RUST_TEST_THREADS=2", env!("CARGO")];
+        command.extend(match runner {
+            Runner::Libtest => &["test", "--no-fail-fast"][..],
+            Runner::Nextest => &["nextest", "run", "--no-fail-fast", "--no-output-indent", "-j2"],
+        });
+        command.extend(same_build());
+        command.extend(targets.iter().flat_map(|target| ["--test", target]));
+        Self::with_server(&command, filters, mode)
+    }
+
+    fn with_server(command: &[&str], filters: &[&str], mode: &str) -> Self {
         // A build in each run would count against the time-out attributes of the tests.
         let server = format!("STYLES_SERVER={}", peer::cargo_bin("notes").unwrap().display());
-        Self::of(&[&["env", &server], &command[..], filters].concat(), mode)
+        Self::of(&[&["env", &server], command, filters].concat(), mode)
     }
 
     pub fn of(command: &[&str], mode: &str) -> Self {

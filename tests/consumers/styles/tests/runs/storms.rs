@@ -5,7 +5,7 @@ use peer::prelude::*;
 
 use crate::run::{LONG, RUNNERS, Run, send};
 
-fn has_ended(pid: u32) -> bool {
+pub fn has_ended(pid: u32) -> bool {
     // Nothing reaps an orphan in some containers.
     std::fs::read_to_string(format!("/proc/{pid}/stat")).map_or(true, |stat| stat.contains(") Z "))
 }

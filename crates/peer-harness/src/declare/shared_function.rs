@@ -1,0 +1,171 @@
+//! Functions with `#[peer::shared]`, and the encoding of their arguments and results.
+
+use std::fmt::Debug;
+use std::marker::PhantomData;
+use std::path::{Component, Path, PathBuf};
+use std::pin::Pin;
+use std::time::Duration;
+
+use peer_node::api::codec;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::registry::SourceLocation;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Every shared function of this executable.
+#[linkme::distributed_slice]
+pub static SHARED: [SharedFunction];
+
+/// The bytes of a value, or the text of an error.
+pub(crate) type Encoded = Result<Vec<u8>, String>;
+
+/// The encoded arguments of a call, in order.
+pub(crate) type Arguments = Vec<Vec<u8>>;
+
+type Running = Pin<Box<dyn Future<Output = Encoded>>>;
+
+/// A function that runs once for each run and each set of arguments.
+#[derive(Debug)]
+pub struct SharedFunction {
+    /// The module path, including the crate name.
+    pub module: &'static str,
+    /// The name, without the module.
+    pub name: &'static str,
+    /// The source location of the name.
+    pub place: SourceLocation,
+    /// The time limit of the body, if the attribute has one.
+    pub timetrap: Option<Duration>,
+    /// Runs the body.
+    pub run: fn(Arguments) -> Running,
+}
+
+impl SharedFunction {
+    /// Identifies the function in all executables of a run. Each file in `tests/` is a crate of its own, so the module
+    /// path counts only if one source location defines several functions of this name.
+    pub(crate) fn id(&self) -> String {
+        let source = self.source();
+        let is_unique = SHARED.iter().filter(|other| other.source() == source).count() == 1;
+        if is_unique { source } else { format!("{}::{source}", self.module) }
+    }
+
+    fn source(&self) -> String {
+        let SourceLocation { file, line, column, written: (inner, _) } = self.place;
+        format!("{}@{}:{line}:{column}:{inner}", self.name, normalized(file.as_ref()).display())
+    }
+
+    pub(crate) fn find(id: &str) -> Option<&'static Self> {
+        SHARED.iter().find(|function| function.id() == id)
+    }
+
+    pub(crate) fn error(&self, kind: ErrorKind, what: impl ToString) -> Error {
+        Error::new(kind, format!("the shared function `{}`", self.name), what.to_string())
+    }
+
+    fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
+        codec::from_readable(&reply?)
+            .map_err(|why| self.error(ErrorKind::Codec, format!("its result cannot be decoded: {why}")))
+    }
+}
+
+/// Removes the `..` that `#[path]` leaves in the name of a file.
+fn normalized(file: &Path) -> PathBuf {
+    file.components().fold(PathBuf::new(), |path, part| match (part, path.parent()) {
+        (Component::ParentDir, Some(parent)) if path.file_name().is_some() => parent.to_owned(),
+        _ => path.join(part),
+    })
+}
+
+/// An argument or a result of a shared function.
+#[diagnostic::on_unimplemented(
+    message = "a shared function cannot take or return `{Self}`, because it runs in another process",
+    label = "this type needs `#[derive(Serialize, Deserialize)]`",
+    note = "return ports and paths, and no `Peer`: the servers keep running without their handles"
+)]
+pub trait Transferable: Serialize + DeserializeOwned {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> Transferable for T {}
+
+/// The error of a shared function.
+#[diagnostic::on_unimplemented(
+    message = "a shared function cannot fail with `{Self}`, because its callers get the error as a `peer::Error`",
+    label = "return a `peer::Result` or an `anyhow::Result`"
+)]
+pub trait SharedError: Debug + From<Error> {}
+
+#[diagnostic::do_not_recommend]
+impl<E: Debug + From<Error>> SharedError for E {}
+
+/// Encodes an argument. Generated code calls it.
+pub fn encode_argument<T: Serialize>(argument: &T) -> Encoded {
+    codec::to_readable(argument).map_err(|why| format!("an argument cannot be encoded: {why}"))
+}
+
+/// Decodes an argument. Generated code calls it.
+pub fn decode_argument<T: Transferable>(bytes: &[u8]) -> Result<T, String> {
+    codec::from_readable(bytes).map_err(|why| format!("an argument cannot be decoded: {why}"))
+}
+
+/// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves to the inherent
+/// functions for a `Result`, and to those of [`SharedValue`] for any other type.
+#[derive(Debug)]
+pub struct SharedResult<T>(PhantomData<T>);
+
+impl<T, E> SharedResult<Result<T, E>> {
+    /// Encodes what the body has returned.
+    pub fn encode(result: Result<T, E>) -> Encoded
+    where
+        T: Transferable,
+        E: SharedError,
+    {
+        result.map_err(|error| format!("{error:?}")).and_then(<SharedResult<T> as SharedValue<T>>::encode)
+    }
+
+    /// Makes the result for a caller.
+    #[track_caller]
+    pub fn decode(function: &SharedFunction, reply: Result<Vec<u8>, Error>) -> Result<T, E>
+    where
+        T: Transferable,
+        E: SharedError,
+    {
+        Ok(function.decode(reply)?)
+    }
+}
+
+/// Converts the return type of a shared function that returns no `Result`.
+pub trait SharedValue<T> {
+    /// Encodes what the body has returned. The value is not dropped, because its `Drop` may end a server.
+    fn encode(value: T) -> Encoded
+    where
+        T: Transferable,
+    {
+        codec::to_readable(&*std::mem::ManuallyDrop::new(value))
+            .map_err(|why| format!("its result cannot be encoded: {why}"))
+    }
+
+    /// Makes the result for a caller, or panics.
+    #[track_caller]
+    fn decode(function: &SharedFunction, reply: Result<Vec<u8>, Error>) -> T
+    where
+        T: Transferable,
+    {
+        match function.decode(reply) {
+            Ok(value) => value,
+            Err(error) => panic!("{error}"),
+        }
+    }
+}
+
+impl<T> SharedValue<T> for SharedResult<T> {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_has_one_name_however_it_is_included() {
+        for (written, file) in [("tests/api/.././common.rs", "tests/common.rs"), ("a/../../../b.rs", "../../b.rs")] {
+            assert_eq!(normalized(written.as_ref()), Path::new(file));
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! The host of one call of a shared function.
+//!
+//! Each test judges the incidents of the servers when it ends. A crash also fails every later user, so no retry hides
+//! it. The end of the run kills the servers, which leaves nothing to judge.
+
+use std::io;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, SystemTime};
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{io_thread, threads};
+use peer_runtime::api::verdict::Context;
+use peer_runtime::api::warning::Policy;
+use peer_runtime::os;
+use peer_runtime::process::{client, host};
+use peer_runtime::scope::{self, Occasion, Scope};
+
+use super::evidence;
+use crate::declare::{Arguments, SharedFunction};
+use crate::report;
+use crate::run::shared::uses;
+use crate::run::shared::wire::{self, Checked, Opened, Reach, Request};
+use crate::run::{self, Cancel, GroupScope};
+use crate::shared_call::FIRST_CALLER;
+
+/// How many lines of output a test process gets for the tests that have no report.
+const LAST_LINES: usize = 1_000;
+
+struct Host {
+    function: &'static SharedFunction,
+    limit: Duration,
+    scope: Scope,
+    /// Its runtime goes on with the tasks that the function has spawned.
+    worker: Mutex<GroupScope>,
+    result: OnceLock<(Opened, Reach)>,
+    /// The number of clients that have yet to check the servers.
+    users: AtomicUsize,
+    /// Some test has judged each incident before this time.
+    checked_until: Mutex<Instant>,
+    has_failed_user: AtomicBool,
+}
+
+/// Returns only an error. Otherwise the process exits with the run.
+pub(super) fn serve(
+    function: &'static SharedFunction,
+    factor: f64,
+    listener: UnixListener,
+    wait_for_run: impl FnOnce(),
+) -> io::Result<()> {
+    let worker = GroupScope::new(&format!("shared::{}", function.name), None, &Cancel::default(), &[], false);
+    let host = Arc::new(Host {
+        function,
+        limit: run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), factor),
+        scope: worker.scope().clone(),
+        checked_until: Mutex::new(worker.scope().since()),
+        worker: Mutex::new(worker),
+        result: OnceLock::new(),
+        users: AtomicUsize::new(0),
+        has_failed_user: AtomicBool::new(false),
+    });
+    let (socket, serving) = (listener.local_addr()?, Arc::clone(&host));
+    threads::spawn("peer-listener", move || {
+        for stream in listener.incoming().flatten() {
+            let host = Arc::clone(&serving);
+            // Without a thread, the client sees its connection close, and fails.
+            let _ = threads::spawn("peer-client", move || host.converse(&stream));
+        }
+    })?;
+    wait_for_run();
+    host.end();
+    // Otherwise a later run removes the socket.
+    let _ = socket.as_pathname().map(std::fs::remove_file);
+    // The exit handler of the harness would report the kills.
+    host::leave_all();
+    client::end_keeper();
+    os::exit_now(0)
+}
+
+impl Host {
+    fn converse(&self, stream: &UnixStream) {
+        let mut is_user = false;
+        // Returns whether no user is left.
+        let leave = |is_user: &mut bool| {
+            let own = usize::from(std::mem::take(is_user));
+            self.users.fetch_sub(own, Ordering::SeqCst) == own
+        };
+        while let Ok(request) = wire::receive(stream) {
+            // If a reply cannot be sent, the client is gone, and the next read fails.
+            let _ = match request {
+                Request::Open { test, arguments } => {
+                    wire::send(stream, &self.open(&test.unwrap_or_default(), arguments))
+                }
+                Request::Use => {
+                    self.users.fetch_add(usize::from(!std::mem::replace(&mut is_user, true)), Ordering::SeqCst);
+                    wire::send(stream, &())
+                }
+                Request::Drain => {
+                    scope::settle(&self.scope);
+                    wire::send(stream, &())
+                }
+                Request::Diagnose { problem, began, ago } => {
+                    wire::send(stream, &evidence::diagnose(&self.scope, problem, began, ago))
+                }
+                Request::Check { began, policy, .. } => {
+                    wire::send(stream, &self.check(Some(began), policy, leave(&mut is_user)))
+                }
+                Request::CheckRest { policy } => wire::send(
+                    stream,
+                    &if leave(&mut is_user) { self.check(None, policy, true) } else { Checked::default() },
+                ),
+                Request::Output => {
+                    let lines = self.scope.output(&[], false);
+                    wire::send(stream, &&lines[lines.len().saturating_sub(LAST_LINES)..])
+                }
+                Request::Keep => {
+                    self.has_failed_user.store(true, Ordering::SeqCst);
+                    wire::send(stream, &())
+                }
+                Request::Close(_) => break,
+            };
+        }
+        leave(&mut is_user);
+    }
+
+    /// Runs the function for the first caller. Only that test and its retries get the whole error.
+    fn open(&self, test: &str, arguments: Arguments) -> (Opened, &Reach) {
+        let first = FIRST_CALLER.get_or_init(|| test.to_owned());
+        let (opened, reach) = self.result.get_or_init(|| {
+            let opened = match self.worker.lock().run_function(self.function, arguments, self.limit) {
+                Ok(value) => Opened::Ready(value, Policy::default()),
+                Err(problem) => Opened::Refused(Box::new(problem.into())),
+            };
+            (opened, uses::pass_on(&self.scope))
+        });
+        (opened.after(first).filter(|_| test != first).unwrap_or_else(|| opened.clone()), reach)
+    }
+
+    /// Returns the incidents that no test has judged. A test that `began` at some time also gets those since then, and all
+    /// crashes. The servers need not come to rest unless the client `is_last`, because another check will follow.
+    fn check(&self, began: Option<SystemTime>, policy: Policy, is_last: bool) -> Checked {
+        // The error of the function stands for its incidents.
+        if self.result.get().is_none_or(|(opened, _)| opened.after("").is_some()) {
+            return Checked::default();
+        }
+        let scope = &self.scope;
+        io_thread::handle().block_on(async {
+            io_thread::run(io_thread::arrived()).await;
+            if is_last {
+                scope.come_to_rest().await;
+            }
+            scope.finish_crashes().await;
+        });
+        let unchecked = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
+        let (of_crashes, of_others) = began
+            .map_or((unchecked, unchecked), |began| (scope.since(), evidence::instant(scope, began).min(unchecked)));
+        let judged = |since| scope.incidents().judged(since, Context::Test, policy).into_iter();
+        let crashes = judged(of_crashes).filter(evidence::is_crash);
+        let all = crashes.chain(judged(of_others).filter(|it| !evidence::is_crash(it)));
+        evidence::checked(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
+    }
+
+    /// Kills all peers, also if the function is still running. The directories stay only for a user that has failed.
+    fn end(&self) {
+        let scopes = [&self.scope, scope::root()];
+        io_thread::handle().block_on(async {
+            for peer in scopes.into_iter().flat_map(Scope::handles) {
+                // The kill fails if the peer is down.
+                let _ = peer.kill().await;
+            }
+            let too_late = Box::pin(std::future::ready(()));
+            Scope::end(&scopes, Occasion::OwnerEnded { why: "the run ended", too_late }).await;
+        });
+        let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
+        for scope in scopes {
+            // The report of a failed user has named the directory.
+            report::print_cleared(scope.name(), scope.clear_now(has_passed).map(|kept| kept.filter(|_| has_passed)));
+        }
+    }
+}

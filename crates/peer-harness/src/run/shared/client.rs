@@ -1,0 +1,190 @@
+//! A connection to a host. The first process that needs a host starts it.
+
+use std::fs::File;
+use std::io;
+use std::net::Shutdown;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant, SystemTime};
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::name;
+use peer_report::problem::Problem;
+use peer_report::report::Attempt;
+use peer_runtime::os::{self, loader, processes};
+use peer_runtime::process::client;
+use peer_runtime::process::run::Run;
+use peer_runtime::resources::user_dir;
+use rustix::fs::{FlockOperation, flock};
+use serde::de::DeserializeOwned;
+
+use super::files;
+use super::wire::{self, Address, Checked, Closed, Closing, Opened, Reach, Request};
+use crate::outcome::Remote;
+use crate::run::cancel::Cancel;
+
+/// How long a host may take to inspect its peers.
+const DIAGNOSIS: Duration = Duration::from_secs(60);
+/// How long a failing test waits until a host has read the output of its peers.
+const DRAIN: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(crate) struct Client {
+    pub(super) address: Address,
+    pub(super) reach: Reach,
+    /// `None` if the host was gone before the client came.
+    stream: Option<Mutex<UnixStream>>,
+    /// The host, if this process has started it.
+    child: Mutex<Option<Child>>,
+}
+
+impl Client {
+    /// Waits until the host has run its hook or function, for which it enforces the time limit. If there is no host, this
+    /// starts one for `subject`.
+    pub(crate) fn open(
+        address: Address,
+        subject: Option<&str>,
+        request: &Request,
+        cancel: &Cancel,
+    ) -> Result<(Self, Opened), Problem> {
+        loop {
+            let not_run = |error| Problem::NotRun(format!("the process for `{}` did not start: {error}", address.name));
+            subject.map_or(Ok(()), |_| client::end_with_runner()).map_err(not_run)?;
+            let unconnected = Self::unconnected(address.clone());
+            let (stream, child) = connect(&address, subject).map_err(|error| match error.kind() {
+                io::ErrorKind::ConnectionRefused => unconnected.lost(),
+                _ => not_run(error),
+            })?;
+            let (copy, is_new) = (stream.try_clone().map_err(not_run)?, child.is_some());
+            // The shutdown fails if the host has exited.
+            let _interrupts = cancel.subscribe(move || drop(copy.shutdown(Shutdown::Both)));
+            let client = Self { stream: Some(Mutex::new(stream)), child: Mutex::new(child), ..unconnected };
+            match client.ask(request, subject.is_none().then_some(DIAGNOSIS)) {
+                Ok((opened, reach)) => return Ok((Self { reach, ..client }, opened)),
+                Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
+                Err(_) if is_new || !address.is_hook => return Err(client.lost()),
+                // That host was just ending, so start another one.
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Connects to the host of a function that has run already. If that host is gone, the check of the client says so.
+    pub(super) fn join(address: &Address) -> Self {
+        let request = Request::Open { test: None, arguments: Vec::new() };
+        let opened = Self::open(address.clone(), None, &request, &Cancel::default());
+        opened.map_or_else(|_| Self::unconnected(address.clone()), |(client, _)| client)
+    }
+
+    fn unconnected(address: Address) -> Self {
+        Self { address, reach: Reach::default(), stream: None, child: Mutex::new(None) }
+    }
+
+    /// Waits until the host has read what its peers have printed so far.
+    pub(super) fn drain(&self) {
+        // The check of the test reports the loss of the host.
+        let _ = UnixStream::connect(&self.address.socket).and_then(|it| ask::<()>(&it, &Request::Drain, Some(DRAIN)));
+    }
+
+    /// Adds what the host's peers did to a test that began at `since` and failed at `failed_at`.
+    pub(super) fn add_evidence(&self, attempt: &mut Attempt, since: Instant, failed_at: Instant) {
+        let problem = match attempt.problem.as_ref().filter(|problem| problem.may_have_cause()).map(Problem::innermost)
+        {
+            None => return,
+            Some(Problem::Rank(failure)) => Problem::error(&failure.message),
+            Some(problem) => problem.clone(),
+        };
+        let request =
+            Request::Diagnose { problem, began: SystemTime::now() - since.elapsed(), ago: failed_at.elapsed() };
+        match self.ask::<Remote>(&request, Some(DIAGNOSIS)) {
+            Ok(remote) => remote.add_to(attempt),
+            Err(_) => attempt.comments.push(self.lost().to_string()),
+        }
+    }
+
+    pub(crate) fn close(&self, closing: Closing) -> Result<Closed, Problem> {
+        let is_last = closing.is_last;
+        let closed: Closed = self.ask(&Request::Close(closing), None).map_err(|_| self.lost())?;
+        // The wait fails if a test has reaped the host.
+        match self.child.lock().as_mut().filter(|_| is_last).map(Child::wait) {
+            Some(Ok(status)) if !status.success() && closed.failures.is_empty() => {
+                Err(Problem::error(format!("the process of the shared fixture has failed ({status})")))
+            }
+            _ => Ok(closed),
+        }
+    }
+
+    /// Sends a request to check the host's peers.
+    pub(super) fn check(&self, request: &Request) -> Checked {
+        // The loss of a hook's host is reported when the client closes.
+        let lost = || (!self.address.is_hook).then(|| self.lost().into());
+        self.query(request).unwrap_or_else(|| Checked { failures: Vec::from_iter(lost()), ..Checked::default() })
+    }
+
+    /// Returns `None` if the host is lost.
+    pub(super) fn query<T: DeserializeOwned>(&self, request: &Request) -> Option<T> {
+        self.ask(request, Some(DIAGNOSIS)).ok()
+    }
+
+    fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {
+        ask(&self.stream.as_ref().ok_or(io::ErrorKind::NotConnected)?.lock(), request, limit)
+    }
+
+    fn lost(&self) -> Problem {
+        let status = self.child.lock().as_mut().and_then(|child| child.try_wait().ok()?);
+        let (name, status) = (&self.address.name, status.map(|status| format!(" ({status})")).unwrap_or_default());
+        Problem::error(format!(
+            "the process that runs the shared servers of `{name}` has ended or does not answer{status}"
+        ))
+    }
+}
+
+fn ask<T: DeserializeOwned>(stream: &UnixStream, request: &Request, limit: Option<Duration>) -> io::Result<T> {
+    let sent = stream.set_read_timeout(limit).and_then(|()| wire::send(stream, request));
+    // A late reply must not pass for that of the next request.
+    sent.and_then(|()| wire::receive(stream)).inspect_err(|_| drop(stream.shutdown(Shutdown::Both)))
+}
+
+/// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
+fn connect(
+    Address { socket, is_hook, .. }: &Address,
+    subject: Option<&str>,
+) -> io::Result<(UnixStream, Option<Child>)> {
+    let directory = user_dir::for_sockets();
+    user_dir::open(&directory)?;
+    let subject = match (UnixStream::connect(socket), subject) {
+        (Err(_), Some(subject)) => subject,
+        (connected, _) => return Ok((connected?, None)),
+    };
+    // The hooks of a test file end with its executable, if that runs all its tests.
+    let run = if *is_hook { Run::own() } else { Run::whole() };
+    let lock = File::create(directory.join("fixtures"))?;
+    rustix::io::retry_on_intr(|| flock(&lock, FlockOperation::LockExclusive))?;
+    let connected = UnixStream::connect(socket).map(|stream| (stream, None)).or_else(|error| {
+        if error.kind() != io::ErrorKind::NotFound {
+            return Err(error);
+        }
+        files::remove_stale(&directory);
+        let listener = UnixListener::bind(socket)?;
+        Ok((UnixStream::connect(socket)?, Some(start(subject, run, listener)?)))
+    });
+    // Closing the file would not release the lock while a forked child has a copy of the descriptor.
+    flock(&lock, FlockOperation::Unlock)?;
+    connected
+}
+
+fn start(subject: &str, run: &Run, listener: UnixListener) -> io::Result<Child> {
+    // Nextest reports a test as leaky if its output stays open.
+    let output = || match run.outlives_this_process() {
+        true => Ok(os::stderr_of(run.pid).map_or_else(Stdio::null, Stdio::from)),
+        false => io::stderr().as_fd().try_clone_to_owned().map(Stdio::from),
+    };
+    let mut command = Command::new(processes::own_executable());
+    command.arg0(name::own_path()).args([wire::HOST, subject]);
+    command.args([run, Run::whole()].into_iter().flat_map(|run| [run.pid.to_string(), run.id.clone()]));
+    // Nextest kills the process group of a test that times out.
+    command.process_group(0).envs(loader::variable());
+    command.stdin(OwnedFd::from(listener)).stdout(output()?).stderr(output()?).spawn()
+}

@@ -1,0 +1,88 @@
+//! `#[shared]`. The unchanged body moves into an inner function, which only the host calls. The outer function keeps the
+//! signature, and asks the host for the result.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote, quote_spanned};
+use syn::{FnArg, Pat, Signature, Type, parse_quote};
+
+use crate::arguments::Arguments;
+use crate::errors::Errors;
+use crate::function::{Function, ends};
+use crate::{argument_values, path};
+
+pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
+    let mut errors = Errors::default();
+    let arguments = Arguments::read("#[shared]", arguments, &["timetrap = \"10m\"", path::CRATE], &mut errors);
+    let face = path::face(&arguments, &mut errors);
+    let timetrap = Some(argument_values::fields(&arguments, &mut errors)).filter(|field| !field.is_empty());
+    let timetrap = timetrap.unwrap_or_else(|| quote!(timetrap: ::core::option::Option::None,));
+    let expanded = Function::read("#[shared]", item.clone(), &mut errors).map(|function| {
+        function.check(&mut errors);
+        function.check_not_const(&mut errors);
+        wrapped(&function, &face, &timetrap, &mut errors)
+    });
+    if errors.is_empty() { quote!(#expanded) } else { quote!(#item #errors) }
+}
+
+fn wrapped(function: &Function, face: &TokenStream, timetrap: &TokenStream, errors: &mut Errors) -> TokenStream {
+    let Function { attributes, visibility, signature, body } = function;
+    let (private, import) = (path::private(), path::import(face));
+    let (mut outer, inner) = (signature.clone(), Signature { ident: format_ident!("__shared"), ..signature.clone() });
+    let (mut names, mut decoded) = (Vec::new(), Vec::new());
+    for (at, input) in outer.inputs.iter_mut().enumerate() {
+        let FnArg::Typed(parameter) = input else { continue };
+        let name = if let Pat::Ident(it) = &*parameter.pat { it.ident.clone() } else { format_ident!("argument{at}") };
+        *parameter.pat = parse_quote!(#name);
+        names.push(name);
+        decoded.push(decode(&parameter.ty, at, errors));
+    }
+    let (result, span) = function.result().map_or((quote!(()), Span::call_site()), |ty| (quote!(#ty), ends(ty).0));
+    let there = path::private_at(span);
+    let convert = quote_spanned!(span=> #there::SharedResult::<#result>);
+    let call = quote!(#private::call_shared(&__SHARED, ::std::vec![#(#private::encode_argument(&#names)),*]));
+    let (run, reply) = match signature.asyncness {
+        Some(_) => (quote!(__shared(#(#names),*).await), quote!(#call.await)),
+        None => (quote!(#private::synchronous(move || __shared(#(#names),*)).await), quote!(#face::block_on(#call))),
+    };
+    let (name, place) = (function.name(), path::place_of(signature.ident.span()));
+    let (run, reply) =
+        (quote_spanned!(span=> #convert::encode(#run)), quote_spanned!(span=> #convert::decode(&__SHARED, #reply)));
+    quote! {
+        #(#attributes)*
+        #visibility #outer {
+            #import
+            #[allow(unused_imports, reason = "unused if the function can fail")]
+            use #private::SharedValue as _;
+            #inner #body
+            #[#private::linkme::distributed_slice(#private::SHARED)]
+            #[linkme(crate = #private::linkme)]
+            static __SHARED: #private::SharedFunction = #private::SharedFunction {
+                module: ::core::module_path!(),
+                name: #name,
+                place: #place,
+                #timetrap
+                run: |__arguments| ::std::boxed::Box::pin(async move { #(let #names = #decoded;)* #run }),
+            };
+            #reply
+        }
+    }
+}
+
+/// Generates the value of the parameter at the index `at`.
+fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
+    let private = path::private();
+    match ty {
+        Type::Group(group) => return decode(&group.elem, at, errors),
+        Type::ImplTrait(_) => errors.at(ty, "this function cannot be generic: write a concrete type"),
+        Type::Reference(it) if it.mutability.is_some() => {
+            errors.at(ty, "a shared function gets a copy of its arguments: remove `mut`");
+        }
+        // The function runs only once, and serde decodes `str`, `Path` and slices into boxes.
+        Type::Reference(syn::TypeReference { elem, .. }) => {
+            let boxed = quote!(#private::decode_argument::<::std::boxed::Box<#elem>>(&__arguments[#at])?);
+            return quote!(&*::std::boxed::Box::leak(#boxed));
+        }
+        _ => {}
+    }
+    quote!(#private::decode_argument::<#ty>(&__arguments[#at])?)
+}
