@@ -49,6 +49,7 @@ scratch peer-node "peer-node.path = '$root/peer-node'" "#[peer_node::remote] $pl
 scratch node "peer = { path = '$root', default-features = false, features = ['node'] }" "#[peer::remote] $plain"
 scratch test "peer = { path = '$root', default-features = false, features = ['test'] }" "$cluster"
 scratch default "peer.path = '$root'" "$cluster"
+scratch servers "peer = { path = '$root', features = ['servers'] }" "$cluster"
 scratch profile "peer.path = '$root'"$'\n'"$profile" "$cluster"
 if [ -n "$revision" ]; then
     mkdir "$work/old"
