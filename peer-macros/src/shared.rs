@@ -1,8 +1,8 @@
 //! `#[shared]`. The unchanged body moves into an inner function, which only the host calls. The outer function keeps the
 //! signature, and asks the host for the result.
 
-use proc_macro2::{Span, TokenStream};
-use quote::{format_ident, quote, quote_spanned};
+use proc_macro2::{Span, TokenStream, TokenTree};
+use quote::{ToTokens, format_ident, quote, quote_spanned};
 use syn::{FnArg, Pat, Signature, Type, parse_quote};
 
 use crate::arguments::Arguments;
@@ -19,6 +19,9 @@ pub(crate) fn expand(arguments: TokenStream, item: TokenStream) -> TokenStream {
     let expanded = Function::read("#[shared]", item.clone(), &mut errors).map(|function| {
         function.check(&mut errors);
         function.check_not_const(&mut errors);
+        if let Some(word) = find(function.signature.to_token_stream(), "Self") {
+            errors.at(word, "a shared function cannot use `Self`: write the name of the type");
+        }
         wrapped(&function, &face, &timetrap, &mut errors)
     });
     if errors.is_empty() { quote!(#expanded) } else { quote!(#item #errors) }
@@ -73,6 +76,9 @@ fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
     let private = path::private();
     match ty {
         Type::Group(group) => return decode(&group.elem, at, errors),
+        _ if find(ty.to_token_stream().into_iter().skip(1).collect(), "&").is_some() => {
+            errors.at(ty, "only a whole argument can be a reference: write an owned type inside, as in `&[String]`");
+        }
         Type::ImplTrait(_) => errors.at(ty, "this function cannot be generic: write a concrete type"),
         Type::Reference(it) if it.mutability.is_some() => {
             errors.at(ty, "a shared function gets a copy of its arguments: remove `mut`");
@@ -85,4 +91,26 @@ fn decode(ty: &Type, at: usize, errors: &mut Errors) -> TokenStream {
         _ => {}
     }
     quote!(#private::decode_argument::<#ty>(&__arguments[#at])?)
+}
+
+fn find(tokens: TokenStream, text: &str) -> Option<TokenTree> {
+    tokens.into_iter().find_map(|token| match token {
+        TokenTree::Group(group) => find(group.stream(), text),
+        token => (token.to_string() == text).then_some(token),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_cannot_be_sent_is_refused() {
+        let item = quote!(
+            fn start(a: &str, b: &[&str], c: &mut u8, d: impl Send) -> Option<Self> {}
+        );
+        let text = expand(TokenStream::new(), item.clone()).to_string();
+        assert!(text.starts_with(&item.to_string()), "{text}");
+        assert_eq!(text.matches("compile_error").count(), 4, "{text}");
+    }
 }

@@ -163,6 +163,9 @@ fn conclude(status: c_int) {
     }
     let has_passed = !(has_failed && runs_tests || HAS_CRASH.load(Ordering::SeqCst));
     ended::conclude(has_failed, has_passed);
+    if !has_passed {
+        uses::keep_all();
+    }
     for scope in remaining.iter().chain(&unfinished) {
         report::print_cleared("", scope.clear_now(has_passed));
     }

@@ -1,6 +1,7 @@
 //! The call of a shared function: it asks the function's host, and makes the calling test a user of its servers.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use peer_base::util::{io_thread, threads};
 use peer_node::diag::error::{Error, ErrorKind};
@@ -9,10 +10,13 @@ use peer_runtime::scope::{self, Scope};
 use tokio::sync::oneshot;
 
 use crate::declare::{Arguments, Encoded, SharedFunction};
-use crate::run::Cancel;
 use crate::run::shared::wire::{Address, Opened, Request};
 use crate::run::shared::{Client, files, uses};
+use crate::run::{self, Cancel};
 use crate::skip::skip;
+
+/// How many times its own limit a function may take, with its builds and its calls, before that counts for a calling one.
+const NESTED: f64 = 10.0;
 
 /// In the host of a shared function, the test that has called it first.
 pub(crate) static FIRST_CALLER: OnceLock<String> = OnceLock::new();
@@ -42,9 +46,10 @@ pub async fn call_shared(function: &'static SharedFunction, arguments: Vec<Encod
 fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result<Vec<u8>, Problem> {
     let (id, test) = (function.id(), FIRST_CALLER.get().map_or(scope.name(), String::as_str).to_owned());
     let address = Address { name: function.name.to_owned(), socket: files::of_call(&id, &arguments), is_hook: false };
-    let open = || Client::open(address, Some(&id), &Request::Open { test: Some(test), arguments }, &Cancel::default());
-    // The function has its own time limit. In a host, the wait counts, so that a cycle of calls times out.
-    let (client, opened) = if FIRST_CALLER.get().is_some() { open() } else { scope.time_off().during(open) }?;
+    let open = || Client::open(address, &id, &Request::Open { test: Some(test), arguments }, &Cancel::default());
+    // The function has its own time limit. In a host, the wait counts in the end, so that a cycle of calls times out.
+    let of_host = |_| run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), NESTED);
+    let (client, opened) = scope.time_off().up_to(FIRST_CALLER.get().map_or(Duration::MAX, of_host), open)?;
     let result = match opened {
         Opened::Ready(value, _) => Ok(value),
         Opened::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),

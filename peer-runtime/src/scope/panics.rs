@@ -112,7 +112,7 @@ impl Panics {
 
     /// Removes the recorded panics, and returns as lines those that were not printed yet. After a call with `last` set,
     /// no further panics are recorded.
-    pub(super) fn take(&self, last: bool) -> Vec<Line> {
+    pub fn take(&self, last: bool) -> Vec<Line> {
         let (panics, dropped) = {
             let mut state = self.state.lock();
             state.is_closed |= last;

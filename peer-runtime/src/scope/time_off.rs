@@ -15,18 +15,22 @@ pub struct TimeOff(Mutex<Taken>);
 struct Taken {
     /// The time of the finished activities.
     total: Duration,
-    /// When each current activity began.
-    current: Vec<Instant>,
+    /// When each current activity began, and how much of its time is off.
+    current: Vec<(Instant, Duration)>,
 }
 
 impl TimeOff {
-    pub fn during<T>(&self, activity: impl FnOnce() -> T) -> T {
+    pub(super) fn during<T>(&self, activity: impl FnOnce() -> T) -> T {
+        self.up_to(Duration::MAX, activity)
+    }
+
+    pub fn up_to<T>(&self, most: Duration, activity: impl FnOnce() -> T) -> T {
         let began = Instant::now();
-        self.0.lock().current.push(began);
+        self.0.lock().current.push((began, most));
         let result = activity();
         let mut taken = self.0.lock();
-        taken.current.retain(|other| *other != began);
-        taken.total += began.elapsed();
+        taken.current.retain(|(other, _)| *other != began);
+        taken.total += began.elapsed().min(most);
         result
     }
 
@@ -37,7 +41,7 @@ impl TimeOff {
 
     fn own(&self) -> Duration {
         let taken = self.0.lock();
-        taken.total + taken.current.iter().map(Instant::elapsed).sum::<Duration>()
+        taken.total + taken.current.iter().map(|(began, most)| began.elapsed().min(*most)).sum::<Duration>()
     }
 }
 

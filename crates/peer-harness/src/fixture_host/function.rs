@@ -5,12 +5,13 @@
 
 use std::io;
 use std::os::unix::net::{UnixListener, UnixStream};
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
+use peer_report::facts::line::Line;
 use peer_runtime::api::verdict::Context;
 use peer_runtime::api::warning::Policy;
 use peer_runtime::os;
@@ -19,6 +20,7 @@ use peer_runtime::scope::{self, Occasion, Scope};
 
 use super::evidence;
 use crate::declare::{Arguments, SharedFunction};
+use crate::event::Note;
 use crate::report;
 use crate::run::shared::uses;
 use crate::run::shared::wire::{self, Checked, Opened, Reach, Request};
@@ -28,6 +30,9 @@ use crate::shared_call::FIRST_CALLER;
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;
 
+/// How long a host may outlive its run.
+const CLEANUP: Duration = Duration::from_secs(60);
+
 struct Host {
     function: &'static SharedFunction,
     limit: Duration,
@@ -35,8 +40,6 @@ struct Host {
     /// Its runtime goes on with the tasks that the function has spawned.
     worker: Mutex<GroupScope>,
     result: OnceLock<(Opened, Reach)>,
-    /// The number of clients that have yet to check the servers.
-    users: AtomicUsize,
     /// Some test has judged each incident before this time.
     checked_until: Mutex<Instant>,
     has_failed_user: AtomicBool,
@@ -57,19 +60,24 @@ pub(super) fn serve(
         checked_until: Mutex::new(worker.scope().since()),
         worker: Mutex::new(worker),
         result: OnceLock::new(),
-        users: AtomicUsize::new(0),
         has_failed_user: AtomicBool::new(false),
     });
     let (socket, serving) = (listener.local_addr()?, Arc::clone(&host));
     threads::spawn("peer-listener", move || {
         for stream in listener.incoming().flatten() {
             let host = Arc::clone(&serving);
-            // Without a thread, the client sees its connection close, and fails.
-            let _ = threads::spawn("peer-client", move || host.converse(&stream));
+            // After either error, the client is gone, or sees its connection close.
+            let _ = threads::spawn("peer-client", move || drop(host.answer(&stream)));
         }
     })?;
     wait_for_run();
-    host.end();
+    let (ending, ended) = mpsc::channel::<()>();
+    threads::spawn("peer-end", move || {
+        let _ending = ending;
+        host.end();
+    })?;
+    // The wait ends with that thread. If a cleanup hangs, the keeper still ends all peers.
+    let _ = ended.recv_timeout(CLEANUP);
     // Otherwise a later run removes the socket.
     let _ = socket.as_pathname().map(std::fs::remove_file);
     // The exit handler of the harness would report the kills.
@@ -79,49 +87,28 @@ pub(super) fn serve(
 }
 
 impl Host {
-    fn converse(&self, stream: &UnixStream) {
-        let mut is_user = false;
-        // Returns whether no user is left.
-        let leave = |is_user: &mut bool| {
-            let own = usize::from(std::mem::take(is_user));
-            self.users.fetch_sub(own, Ordering::SeqCst) == own
-        };
-        while let Ok(request) = wire::receive(stream) {
-            // If a reply cannot be sent, the client is gone, and the next read fails.
-            let _ = match request {
-                Request::Open { test, arguments } => {
-                    wire::send(stream, &self.open(&test.unwrap_or_default(), arguments))
-                }
-                Request::Use => {
-                    self.users.fetch_add(usize::from(!std::mem::replace(&mut is_user, true)), Ordering::SeqCst);
-                    wire::send(stream, &())
-                }
-                Request::Drain => {
-                    scope::settle(&self.scope);
-                    wire::send(stream, &())
-                }
-                Request::Diagnose { problem, began, ago } => {
-                    wire::send(stream, &evidence::diagnose(&self.scope, problem, began, ago))
-                }
-                Request::Check { began, policy, .. } => {
-                    wire::send(stream, &self.check(Some(began), policy, leave(&mut is_user)))
-                }
-                Request::CheckRest { policy } => wire::send(
-                    stream,
-                    &if leave(&mut is_user) { self.check(None, policy, true) } else { Checked::default() },
-                ),
-                Request::Output => {
-                    let lines = self.scope.output(&[], false);
-                    wire::send(stream, &&lines[lines.len().saturating_sub(LAST_LINES)..])
-                }
-                Request::Keep => {
-                    self.has_failed_user.store(true, Ordering::SeqCst);
-                    wire::send(stream, &())
-                }
-                Request::Close(_) => break,
-            };
+    fn answer(&self, stream: &UnixStream) -> io::Result<()> {
+        match wire::receive(stream)? {
+            Request::Open { test, arguments } => wire::send(stream, &self.open(&test.unwrap_or_default(), arguments)),
+            Request::Drain => {
+                scope::settle(&self.scope);
+                wire::send(stream, &())
+            }
+            Request::Diagnose { problem, began, ago } => {
+                wire::send(stream, &evidence::diagnose(&self.scope, problem, began, ago))
+            }
+            Request::Check { began, policy, .. } => wire::send(stream, &self.check(Some(began), policy)),
+            Request::CheckRest { policy } => wire::send(stream, &self.check(None, policy)),
+            Request::Output => {
+                let lines = self.scope.output(&[], false);
+                wire::send(stream, &&lines[lines.len().saturating_sub(LAST_LINES)..])
+            }
+            Request::Keep => {
+                self.has_failed_user.store(true, Ordering::SeqCst);
+                wire::send(stream, &())
+            }
+            Request::Close(_) => Err(io::ErrorKind::InvalidInput.into()),
         }
-        leave(&mut is_user);
     }
 
     /// Runs the function for the first caller. Only that test and its retries get the whole error.
@@ -132,32 +119,36 @@ impl Host {
                 Ok(value) => Opened::Ready(value, Policy::default()),
                 Err(problem) => Opened::Refused(Box::new(problem.into())),
             };
+            // The panic of a task belongs to no test, so it is printed, as are all later ones.
+            let printed = |line: Line| report::print_note(self.scope.name(), &Note::Problem(line.text));
+            self.scope.panics().take(true).into_iter().for_each(printed);
             (opened, uses::pass_on(&self.scope))
         });
         (opened.after(first).filter(|_| test != first).unwrap_or_else(|| opened.clone()), reach)
     }
 
     /// Returns the incidents that no test has judged. A test that `began` at some time also gets those since then, and all
-    /// crashes. The servers need not come to rest unless the client `is_last`, because another check will follow.
-    fn check(&self, began: Option<SystemTime>, policy: Policy, is_last: bool) -> Checked {
+    /// crashes. Its `policy` applies only to what has happened during that test.
+    fn check(&self, began: Option<SystemTime>, policy: Policy) -> Checked {
         // The error of the function stands for its incidents.
         if self.result.get().is_none_or(|(opened, _)| opened.after("").is_some()) {
             return Checked::default();
         }
         let scope = &self.scope;
         io_thread::handle().block_on(async {
-            io_thread::run(io_thread::arrived()).await;
-            if is_last {
-                scope.come_to_rest().await;
-            }
+            scope.come_to_rest().await;
             scope.finish_crashes().await;
         });
         let unchecked = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
-        let (of_crashes, of_others) = began
-            .map_or((unchecked, unchecked), |began| (scope.since(), evidence::instant(scope, began).min(unchecked)));
-        let judged = |since| scope.incidents().judged(since, Context::Test, policy).into_iter();
-        let crashes = judged(of_crashes).filter(evidence::is_crash);
-        let all = crashes.chain(judged(of_others).filter(|it| !evidence::is_crash(it)));
+        let judged = |since, policy| scope.incidents().judged(since, Context::Test, policy);
+        let own = began.map_or(unchecked, |began| evidence::instant(scope, began));
+        let earlier = |since| {
+            let (later, mut all) = (judged(own, Policy::default()).len(), judged(since, Policy::default()));
+            all.truncate(all.len().saturating_sub(later));
+            all.into_iter()
+        };
+        let crashes = earlier(scope.since()).filter(|it| began.is_some() && evidence::is_crash(it));
+        let all = crashes.chain(earlier(unchecked).filter(|it| !evidence::is_crash(it))).chain(judged(own, policy));
         evidence::checked(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
     }
 

@@ -36,9 +36,8 @@ const NESTED: Duration = Duration::from_secs(120);
 static SCOPE: OnceLock<Scope> = OnceLock::new();
 
 enum Input {
-    /// A `Close` or a `Drained` follows each of these.
+    /// A `Close` follows each of these.
     Connected,
-    Drained,
     Open(Option<String>, Arc<UnixStream>),
     /// A client leaves. Without a stream, it has been killed.
     Close {
@@ -65,12 +64,12 @@ pub(super) fn serve(
     let (cancel, (inputs, inbox)) = (Cancel::default(), mpsc::channel());
     watch_run(wait_for_run, cancel.clone(), inputs.clone())?;
     threads::spawn("peer-listener", move || {
-        for stream in listener.incoming().flatten() {
-            // This thread counts the clients, so that the one that has started this host is never overtaken. A send fails
-            // only if the host is closing.
-            let _ = inputs.send(Input::Connected);
-            let own = inputs.clone();
-            if threads::spawn("peer-client", move || converse(&Arc::new(stream), &own)).is_err() {
+        // The client that has started this host counts from the beginning, so that it is never overtaken. A send fails only
+        // if the host is closing.
+        let _ = inputs.send(Input::Connected);
+        for (number, stream) in listener.incoming().flatten().enumerate() {
+            let (own, is_first) = (inputs.clone(), number == 0);
+            if threads::spawn("peer-client", move || converse(&Arc::new(stream), is_first, &own)).is_err() && is_first {
                 let _ = inputs.send(Input::lost(false));
             }
         }
@@ -115,16 +114,19 @@ fn watch_run(wait: impl FnOnce() + Send + 'static, cancel: Cancel, inputs: Sende
 }
 
 /// Reads the requests of one client. A send fails only if the host is closing, or if the client has been killed.
-fn converse(stream: &Arc<UnixStream>, inputs: &Sender<Input>) {
+fn converse(stream: &Arc<UnixStream>, is_first: bool, inputs: &Sender<Input>) {
     let test = match (wire::receive(stream), SCOPE.get()) {
         (Ok(Request::Open { test, .. }), _) => test,
         (Ok(Request::Drain), Some(scope)) => {
-            let _ = inputs.send(Input::Drained);
             scope::settle(scope);
             return drop(wire::send(stream, &()));
         }
-        _ => return drop(inputs.send(Input::lost(false))),
+        _ if is_first => return drop(inputs.send(Input::lost(false))),
+        _ => return,
     };
+    if !is_first {
+        let _ = inputs.send(Input::Connected);
+    }
     let is_host = test.is_none();
     let _ = inputs.send(Input::Open(test, Arc::clone(stream)));
     let mut rested = SystemTime::UNIX_EPOCH;
@@ -218,7 +220,6 @@ impl Host<'_> {
             // A send fails if the client has been killed, which its own thread reports.
             match inbox.recv_timeout(if has_run_ended { NESTED } else { Duration::MAX }).ok()? {
                 Input::Connected => clients += 1,
-                Input::Drained => clients -= 1,
                 Input::Open(test, stream) => {
                     hosts += usize::from(test.is_none());
                     if test.as_ref().is_some_and(|test| !self.remaining.contains(test)) {

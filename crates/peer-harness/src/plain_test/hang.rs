@@ -69,6 +69,7 @@ fn report_defect(scope: &Scope, age: Duration) -> bool {
 }
 
 fn report_interrupted() {
+    run::shared::uses::keep_all();
     for scope in ending::plain_tests() {
         let outcome = evidence::now(&scope, Some(Problem::Interrupted));
         if evidence::is_worth_a_report(&scope, &outcome) {

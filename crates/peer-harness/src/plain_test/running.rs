@@ -182,7 +182,7 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     // Only the end of the process shows whether a test that panicked has passed.
     let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
     let Checked { failures: of_hosts, warnings: shared } = uses::check(&scope);
-    let problem = of_hosts.first().and_then(Remote::problem).or(problem);
+    let problem = problem.or_else(|| of_hosts.first().and_then(Remote::problem));
     let crash = std::mem::take(&mut *link.lock()).crash.map(Problem::Crashed).or(problem);
     if outcome.attempt.problem.is_some() {
         outcome = evidence::diagnosed(&scope, outcome);

@@ -109,8 +109,8 @@ impl Hooks<'_> {
                 }
                 let address = Address { name: init.path(), socket: files::socket(&init.path()), is_hook: true };
                 let request = Request::Open { test: test.clone(), arguments: Vec::new() };
-                let (client, opened) = Client::open(address, Some(&init.path()), &request, self.cancel)
-                    .map_err(|why| self.refuse(init, why))?;
+                let (client, opened) =
+                    Client::open(address, &init.path(), &request, self.cancel).map_err(|why| self.refuse(init, why))?;
                 // The earlier attempt may have been killed while its host was closing.
                 if let Some(refusal) = self.earlier_attempt(init, test.as_deref()) {
                     self.leave_host(&client, &init.path(), Vec::from_iter(test), true);

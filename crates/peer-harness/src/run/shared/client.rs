@@ -34,7 +34,7 @@ const DRAIN: Duration = Duration::from_secs(2);
 pub(crate) struct Client {
     pub(super) address: Address,
     pub(super) reach: Reach,
-    /// `None` if the host was gone before the client came.
+    /// Only the host of a hook needs to know who is connected.
     stream: Option<Mutex<UnixStream>>,
     /// The host, if this process has started it.
     child: Mutex<Option<Child>>,
@@ -45,13 +45,13 @@ impl Client {
     /// starts one for `subject`.
     pub(crate) fn open(
         address: Address,
-        subject: Option<&str>,
+        subject: &str,
         request: &Request,
         cancel: &Cancel,
     ) -> Result<(Self, Opened), Problem> {
         loop {
             let not_run = |error| Problem::NotRun(format!("the process for `{}` did not start: {error}", address.name));
-            subject.map_or(Ok(()), |_| client::end_with_runner()).map_err(not_run)?;
+            client::end_with_runner().map_err(not_run)?;
             let unconnected = Self::unconnected(address.clone());
             let (stream, child) = connect(&address, subject).map_err(|error| match error.kind() {
                 io::ErrorKind::ConnectionRefused => unconnected.lost(),
@@ -61,8 +61,10 @@ impl Client {
             // The shutdown fails if the host has exited.
             let _interrupts = cancel.subscribe(move || drop(copy.shutdown(Shutdown::Both)));
             let client = Self { stream: Some(Mutex::new(stream)), child: Mutex::new(child), ..unconnected };
-            match client.ask(request, subject.is_none().then_some(DIAGNOSIS)) {
-                Ok((opened, reach)) => return Ok((Self { reach, ..client }, opened)),
+            match client.ask(request, None) {
+                Ok((opened, reach)) => {
+                    return Ok((Self { reach, stream: client.stream.filter(|_| address.is_hook), ..client }, opened));
+                }
                 Err(_) if cancel.is_interrupted() => return Err(Problem::Interrupted),
                 Err(_) if is_new || !address.is_hook => return Err(client.lost()),
                 // That host was just ending, so start another one.
@@ -71,14 +73,7 @@ impl Client {
         }
     }
 
-    /// Connects to the host of a function that has run already. If that host is gone, the check of the client says so.
-    pub(super) fn join(address: &Address) -> Self {
-        let request = Request::Open { test: None, arguments: Vec::new() };
-        let opened = Self::open(address.clone(), None, &request, &Cancel::default());
-        opened.map_or_else(|_| Self::unconnected(address.clone()), |(client, _)| client)
-    }
-
-    fn unconnected(address: Address) -> Self {
+    pub(super) fn unconnected(address: Address) -> Self {
         Self { address, reach: Reach::default(), stream: None, child: Mutex::new(None) }
     }
 
@@ -129,7 +124,10 @@ impl Client {
     }
 
     fn ask<T: DeserializeOwned>(&self, request: &Request, limit: Option<Duration>) -> io::Result<T> {
-        ask(&self.stream.as_ref().ok_or(io::ErrorKind::NotConnected)?.lock(), request, limit)
+        match &self.stream {
+            Some(stream) => ask(&stream.lock(), request, limit),
+            None => ask(&UnixStream::connect(&self.address.socket)?, request, limit),
+        }
     }
 
     fn lost(&self) -> Problem {
@@ -148,16 +146,12 @@ fn ask<T: DeserializeOwned>(stream: &UnixStream, request: &Request, limit: Optio
 }
 
 /// Connects to the host, and starts it if there is none. The socket of a host that has died refuses the connection.
-fn connect(
-    Address { socket, is_hook, .. }: &Address,
-    subject: Option<&str>,
-) -> io::Result<(UnixStream, Option<Child>)> {
+fn connect(Address { socket, is_hook, .. }: &Address, subject: &str) -> io::Result<(UnixStream, Option<Child>)> {
     let directory = user_dir::for_sockets();
     user_dir::open(&directory)?;
-    let subject = match (UnixStream::connect(socket), subject) {
-        (Err(_), Some(subject)) => subject,
-        (connected, _) => return Ok((connected?, None)),
-    };
+    if let Ok(stream) = UnixStream::connect(socket) {
+        return Ok((stream, None));
+    }
     // The hooks of a test file end with its executable, if that runs all its tests.
     let run = if *is_hook { Run::own() } else { Run::whole() };
     let lock = File::create(directory.join("fixtures"))?;

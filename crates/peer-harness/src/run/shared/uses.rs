@@ -1,6 +1,6 @@
 //! Which hosts each scope uses. Their incidents count for its verdict, and their evidence is in its report.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Instant, SystemTime};
 
@@ -11,14 +11,18 @@ use peer_runtime::scope::{self, Scope};
 
 use super::client::Client;
 use super::wire::{Address, Checked, Reach, Request};
+use crate::selection::Selection;
 
 type Clients = BTreeMap<Address, Arc<Client>>;
 
 /// By the id of the scope, until it is cleared.
 static OF_SCOPES: Mutex<BTreeMap<u64, Clients>> = Mutex::new(BTreeMap::new());
 
-/// The functions that this process has used. A static may have passed their results to tests that never called them.
-static FUNCTIONS: Mutex<BTreeSet<Address>> = Mutex::new(BTreeSet::new());
+/// The functions that this process has used.
+static FUNCTIONS: Mutex<Clients> = Mutex::new(BTreeMap::new());
+
+/// Those of them that need a check at the exit. A static may pass their results to tests that never call them.
+static UNCHECKED: Mutex<Clients> = Mutex::new(BTreeMap::new());
 
 /// Makes `scope` a user of a host, and of the functions that this host has called.
 pub(crate) fn add(scope: &Scope, client: Arc<Client>) {
@@ -26,27 +30,36 @@ pub(crate) fn add(scope: &Scope, client: Arc<Client>) {
     if OF_SCOPES.lock().get(&id).is_some_and(|known| known.contains_key(&client.address)) {
         return;
     }
-    let inner: Vec<_> = client.reach.functions.iter().map(|address| Arc::new(Client::join(address))).collect();
-    for client in inner.into_iter().chain([client]) {
-        client.reach.directory.iter().for_each(|directory| scope.add_shared_directory(directory.clone()));
-        let kept = Arc::clone(OF_SCOPES.lock().entry(id).or_default().entry(client.address.clone()).or_insert(client));
-        if !kept.address.is_hook {
-            FUNCTIONS.lock().insert(kept.address.clone());
-            kept.query::<()>(&Request::Use);
-        }
-    }
+    client.reach.directories.iter().for_each(|directory| scope.add_shared_directory(directory.clone()));
+    let inner = client.reach.functions.iter().map(|address| Arc::new(Client::unconnected(address.clone())));
+    let mut new: Clients = inner.chain([Arc::clone(&client)]).map(|it| (it.address.clone(), it)).collect();
+    OF_SCOPES.lock().entry(id).or_default().extend(new.clone());
+    new.retain(|address, _| !address.is_hook);
+    FUNCTIONS.lock().extend(new.clone());
+    UNCHECKED.lock().extend(new.clone());
     scope.at_end(move |has_passed| {
-        let clients = OF_SCOPES.lock().remove(&id).unwrap_or_default();
-        for client in clients.values().filter(|client| !has_passed && !client.address.is_hook) {
-            client.query::<()>(&Request::Keep);
+        OF_SCOPES.lock().remove(&id);
+        if !has_passed {
+            keep(&new);
         }
     });
 }
 
-/// The hosts that `scope` and its groups use, with the innermost client of each.
+fn keep(functions: &Clients) {
+    functions.values().for_each(|client| _ = client.query::<()>(&Request::Keep));
+}
+
+/// Keeps the directories of all functions that this failing process has used. The failure of a plain test may not have
+/// shown before.
+pub(crate) fn keep_all() {
+    let all = FUNCTIONS.lock().clone();
+    keep(&all);
+}
+
+/// The hosts that `scope` and its groups use.
 fn of(scope: &Scope) -> Clients {
     let all = OF_SCOPES.lock();
-    scope.outer().iter().chain([scope]).filter_map(|scope| all.get(&scope.id())).flat_map(Clients::clone).collect()
+    scope.and_outer().filter_map(|scope| all.get(&scope.id())).flat_map(Clients::clone).collect()
 }
 
 pub(crate) fn has_any(scope: &Scope) -> bool {
@@ -55,8 +68,9 @@ pub(crate) fn has_any(scope: &Scope) -> bool {
 
 /// In a host whose hook or function has run in `scope`: leaves the functions that it has called to its own users.
 pub(crate) fn pass_on(scope: &Scope) -> Reach {
-    OF_SCOPES.lock().clear();
-    Reach { directory: scope.directory(), functions: Vec::from_iter(std::mem::take(&mut *FUNCTIONS.lock())) }
+    UNCHECKED.lock().clear();
+    let directories = scope.directory().into_iter().chain(scope.shared_directories()).collect();
+    Reach { directories, functions: FUNCTIONS.lock().keys().cloned().collect() }
 }
 
 /// Like `scope::settle_test`, and also for the shared servers of the test.
@@ -69,18 +83,19 @@ pub(crate) fn settle_test() {
 pub(crate) fn check(scope: &Scope) -> Checked {
     let (test, ended, policy) = (scope.name().to_owned(), SystemTime::now(), scope.incidents().policy());
     let request = Request::Check { test, began: ended - scope.since().elapsed(), ended, policy };
-    joined(of(scope).values().map(|client| client.check(&request)))
+    let used = of(scope);
+    if Selection::own().is_one_test() && scope.outer().is_empty() {
+        // No test or hook follows in this process, so a later incident is one of another process's test.
+        UNCHECKED.lock().retain(|address, _| !used.contains_key(address));
+    }
+    joined(used.values().map(|client| client.check(&request)))
 }
 
 /// At the exit of this process, returns the incidents of its shared functions that no test has judged.
 pub(crate) fn check_rest() -> Checked {
     let request = Request::CheckRest { policy: scope::root().incidents().policy() };
-    // A host waits for the check of each client that is still connected.
-    let open: Vec<_> = OF_SCOPES.lock().values().flat_map(Clients::values).cloned().collect();
-    let mut closed = FUNCTIONS.lock().clone();
-    closed.retain(|address| open.iter().all(|client| client.address != *address));
-    let open = open.iter().filter(|client| !client.address.is_hook).map(|client| client.check(&request));
-    joined(open.chain(closed.iter().map(|address| Client::join(address).check(&request))))
+    let unchecked = std::mem::take(&mut *UNCHECKED.lock());
+    joined(unchecked.values().map(|client| client.check(&request)))
 }
 
 fn joined(all: impl Iterator<Item = Checked>) -> Checked {
@@ -95,8 +110,8 @@ pub(crate) fn add_evidence(scope: &Scope, attempt: &mut Attempt, failed_at: Inst
 
 /// The name and the last output of each shared function that this process has used.
 pub(crate) fn outputs() -> Vec<(String, Vec<Line>)> {
-    let output = |address: Address| {
-        let lines = Client::join(&address).query::<Vec<Line>>(&Request::Output).filter(|lines| !lines.is_empty())?;
+    let output = |(address, client): (Address, Arc<Client>)| {
+        let lines = client.query::<Vec<Line>>(&Request::Output).filter(|lines| !lines.is_empty())?;
         Some((format!("the shared function `{}`", address.name), lines))
     };
     let all = FUNCTIONS.lock().clone();

@@ -26,10 +26,11 @@ pub(crate) struct Address {
     pub(crate) is_hook: bool,
 }
 
+/// The client of a hook keeps its connection. That of a function connects for each request.
 #[derive(Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// The first request. `test` is `None` if the client is no test, or knows the result of the function already. The
-    /// reply is [`Opened`] with [`Reach`].
+    /// The first request. `test` is `None` if the client is the host of a nested group. The reply
+    /// is [`Opened`] with [`Reach`].
     Open { test: Option<String>, arguments: Arguments },
     /// A test is failing, so the host reads what its peers have printed. It is the only request on its connection, so that
     /// it waits for no other one. The reply is `()`.
@@ -39,8 +40,6 @@ pub(crate) enum Request {
     Diagnose { problem: Problem, began: SystemTime, ago: Duration },
     /// A test has ended with this policy. The reply is [`Checked`].
     Check { test: String, began: SystemTime, ended: SystemTime, policy: Policy },
-    /// Of a function: a check will follow on this connection. The reply is `()`.
-    Use,
     /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what no test has seen.
     CheckRest { policy: Policy },
     /// Of a function: the reply has the last lines of its peers.
@@ -54,7 +53,7 @@ pub(crate) enum Request {
 /// What the users of a host can reach through it.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Reach {
-    pub(crate) directory: Option<PathBuf>,
+    pub(crate) directories: Vec<PathBuf>,
     /// The shared functions that it has called, directly or not.
     pub(crate) functions: Vec<Address>,
 }

@@ -19,7 +19,8 @@ fn finish(run: Run) -> (Ran, bool) {
     let pids = run.recorded("server");
     block_on(eventually(LONG, async || pids.iter().all(|pid| has_ended(*pid)))).unwrap();
     let ran = run.finish();
-    let is_kept = std::fs::remove_dir_all(ran.record[0].splitn(4, ' ').last().unwrap()).is_ok();
+    let server = ran.record.iter().find(|line| line.starts_with("server")).unwrap();
+    let is_kept = std::fs::remove_dir_all(server.splitn(4, ' ').last().unwrap()).is_ok();
     (ran, is_kept)
 }
 
@@ -77,7 +78,8 @@ fn each_report_has_the_output_and_the_logs_of_the_server() {
 
 #[test]
 fn the_output_is_saved_for_a_plain_test_without_a_report() {
-    let (ran, _) = finish(Run::start(Runner::Libtest, "functions", &["uses_and_returns"], 2, "wrong"));
+    let (ran, is_kept) = finish(Run::start(Runner::Libtest, "functions", &["uses_and_returns"], 2, "wrong"));
+    assert!(is_kept);
     let has_line = |file: &PathBuf| std::fs::read_to_string(file).is_ok_and(|it| it.contains("request: the reason"));
     assert!(files(&priv_dir().unwrap()).iter().any(has_line), "{}", ran.text);
 }
@@ -124,6 +126,8 @@ fn a_cycle_of_calls_times_out() {
 
 #[test]
 fn a_killed_run_leaves_no_process_and_no_directory() {
+    // The shell around the run may end within the half second for which a test outlives its runner.
+    peer::allow(peer::Warning::Leak);
     for runner in RUNNERS {
         for (mode, last) in [("init_hangs", "schema"), ("test_hangs", "test")] {
             let run = Run::of_targets(runner, BOTH, &["uses_and_panics"], mode);
