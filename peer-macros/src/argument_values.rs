@@ -28,7 +28,7 @@ pub(crate) const REPEATS: [&str; 5] = [
 ];
 
 /// Arguments that set a start option for all nodes of a test.
-pub(crate) const START_OPTIONS: [&str; 11] = [
+pub(crate) const START_OPTIONS: [&str; 13] = [
     "exec = env!(\"CARGO_BIN_EXE_mydb\")",
     "program = \"redis-server\"",
     "ready = Ready::Line(\"listening\")",
@@ -40,6 +40,8 @@ pub(crate) const START_OPTIONS: [&str; 11] = [
     "peer_down = \"crash\"",
     "shutdown = Shutdown::Close",
     "wait_boot = WaitBoot::For(Duration::from_secs(60))",
+    "own_tmp",
+    "user = \"postgres\"",
 ];
 
 /// Generates an initializer for each field that the arguments set. All other fields keep their default.
@@ -63,7 +65,7 @@ pub(crate) fn fields(arguments: &Arguments, errors: &mut Errors) -> TokenStream 
     // A node with a `peer_down` option would ignore the test's `crashes` setting, so pass `crashes` to the node, too.
     let has_peer_down = options.iter().any(|option| option.name == "peer_down");
     for option in options.into_iter().chain(others.into_iter().filter(|it| has_peer_down && it.name == "crashes")) {
-        match parse2(option.value.clone()) {
+        match parse2(if option.name == "own_tmp" { quote!(true) } else { option.value.clone() }) {
             Ok(Expr::Closure(closure)) => of_member.extend(start_option::for_member(&option.name, &closure, errors)),
             Ok(value) => common.extend(start_option::call(&option.name, &value)),
             Err(error) => errors.add(error),

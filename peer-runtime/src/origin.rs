@@ -70,6 +70,7 @@ mod send;
 mod state_machine;
 mod stopped_files;
 mod stopping;
+mod surroundings;
 mod timeline;
 
 pub use backtraces::attach;

@@ -6,6 +6,7 @@
 mod ci;
 mod facts;
 mod gdb;
+mod leftovers;
 mod memory;
 mod nextest;
 mod pages;
@@ -14,6 +15,7 @@ mod redis;
 mod releases;
 mod schema;
 mod tools;
+mod users;
 
 /// Removes the limit for the boot of a server.
 fn patient(options: peer::StartOptions) -> peer::StartOptions {

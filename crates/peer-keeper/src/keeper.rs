@@ -122,7 +122,7 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
             }
             continue;
         }
-        let requests = match supervisor.socket.receive()? {
+        let requests = match supervisor.receive()? {
             Received::Nothing => continue,
             Received::End => return Ok(()),
             Received::Some(requests) => requests,
@@ -148,6 +148,8 @@ fn run(supervisor: &mut Supervisor, handle: &ProcessHandle, origin: u32) -> io::
                     ProcessRequest::Pause { turn } => supervisor.pause(tag, turn),
                     ProcessRequest::Resume { turn } => supervisor.resume(tag, turn)?,
                 },
+                // `receive` has recorded it.
+                ToKeeper::RemoveAtExit(_) => {}
                 ToKeeper::Interrupted => is_interrupted = true,
             }
         }

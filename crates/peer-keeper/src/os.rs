@@ -6,9 +6,12 @@
 pub(crate) use peer_base::os::*;
 
 mod children;
+mod credentials;
+pub mod directory;
 pub mod process_tag;
 pub use children::{Exit, Interception, Interceptor, Step};
 pub(crate) use children::{SpawnPlan, next_ended};
+pub use credentials::Credentials;
 
 #[cfg(linux_backend)]
 mod linux;
@@ -19,4 +22,5 @@ mod portable;
 #[cfg(not(linux_backend))]
 pub use portable::*;
 
+pub mod segments;
 pub mod tree;

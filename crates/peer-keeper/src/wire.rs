@@ -1,11 +1,13 @@
 //! The messages between an origin and its keeper. They are sent as frames over a socket that also passes file
 //! descriptors.
 
-use std::ffi::CString;
+use std::ffi::{CString, OsString};
 
 use serde::{Deserialize, Serialize};
 
+use crate::os::Credentials;
 use crate::os::process_tag::ProcessTag;
+use crate::os::segments::Segment;
 pub use crate::os::tree::{KEEPER, LeakedProcess};
 pub use crate::os::{Exit, Step};
 pub use peer_inspect::{CheckDepth, Condition};
@@ -35,6 +37,8 @@ pub enum ToKeeper {
     /// runner, which is the origin's parent. So the keeper gives the origin more time than usual to exit after the
     /// runner has died.
     Interrupted,
+    /// Names a directory that the origin is about to create, and that must not outlive it.
+    RemoveAtExit(OsString),
 }
 
 /// A request about a process that was spawned.
@@ -84,6 +88,8 @@ pub struct Spawn {
     pub namespaces: Vec<String>,
     /// The argument for the keeper's `Interceptor`, if the process has a simulated disk or a clock.
     pub intercept: Option<Vec<u8>>,
+    /// The user of the process, if it is not that of the origin.
+    pub user: Option<Credentials>,
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,6 +106,11 @@ pub enum FromKeeper {
     /// The keeper cannot start or cannot continue. This is its last message.
     Unable {
         why: String,
+    },
+    /// The process, or one of its descendants, has created a System V segment. Sent before `Gone`.
+    Created {
+        tag: ProcessTag,
+        segment: Segment,
     },
 }
 

@@ -18,6 +18,7 @@ mod kinds;
 mod notice;
 mod ports;
 mod ready;
+mod user;
 mod verify;
 
 pub use argument::{Argument, Displayed};
@@ -104,6 +105,12 @@ pub struct StartOptions {
     #[doc(hidden)]
     pub current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
+    pub(crate) own_tmp: bool,
+    /// The directory that the start has made for `own_tmp`.
+    pub(crate) tmp_dir: Option<PathBuf>,
+    pub(crate) user: Option<user::User>,
+    /// What the start has found out about `user`. `None` for the user of this process.
+    pub(crate) account: Option<user::Account>,
     pub(crate) clock: bool,
     pub(crate) disk: bool,
     #[doc(hidden)]
@@ -433,6 +440,59 @@ impl StartOptions {
         self
     }
 
+    /// Gives the peer an empty temporary directory of its own, in the variable `TMPDIR`. Default: `false`. OTP has no
+    /// such option.
+    ///
+    /// The directory is below the system's temporary directory, and never on a simulated [`disk`](Self::disk). Its path
+    /// has room for a Unix socket. A [`restart`](crate::Peer::restart) keeps its files. It is removed when the scope
+    /// ends, also if the test has failed or was killed.
+    ///
+    /// The start fails with `is_bad_option` for a peer on another host, and if [`env`](Self::env) sets `TMPDIR`.
+    pub fn own_tmp(mut self, own_tmp: bool) -> Self {
+        self.own_tmp = own_tmp;
+        self.turned_off.extend((!own_tmp).then_some("own_tmp"));
+        self
+    }
+
+    /// Runs the peer and its [`Ready::Probe`] as the user with this name or number, for a server that refuses to run as
+    /// root. Default: the origin's user; naming that user changes nothing. OTP has no such option.
+    ///
+    /// The peer has the user's groups and no capabilities. `HOME`, `USER` and `LOGNAME` describe the user, unless
+    /// [`env`](Self::env) sets them. A number without an account is also the peer's group, and sets no variable.
+    ///
+    /// ```no_run
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// peer::ct_peer!({ program: "initdb", args: ["data"], user: "postgres", own_dir: true }).await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Files
+    /// The user owns the directory of [`own_tmp`](Self::own_tmp). Each start also gives the user the peer's directory
+    /// with all its files, except those with several hard links.
+    ///
+    /// The user cannot enter the [`priv_dir`](crate::priv_dir) of the scope. So the peer's directory is below the
+    /// system's temporary directory, and `<priv_dir>/<name>` is a link to it. [`Peer::priv_dir`](crate::Peer::priv_dir)
+    /// returns a path that the user can reach. If the scope's directory is kept, the peer's directory takes the place of
+    /// the link. If the test is killed, it is removed. [`files`](Self::files) refuses to follow a link of the user to
+    /// what the user does not own.
+    ///
+    /// Without [`own_dir`](Self::own_dir), the peer inherits the origin's working directory, which its user may be unable
+    /// to read.
+    ///
+    /// On Linux with glibc, the executable may be below a directory that the user cannot enter. A script or a shared
+    /// library may not.
+    ///
+    /// # Limits
+    /// The start fails with `is_bad_option` if the origin is not root, for an Erlang node, and for a peer on another
+    /// host. It also does if the origin lacks `CAP_SYS_PTRACE` for a [`clock`](Self::clock), or `CAP_SYS_ADMIN` for a
+    /// [`network`](Self::network), as in a default Docker container. Without `CAP_SYS_PTRACE`, reports lack the stacks
+    /// of the peer.
+    #[doc(alias = "uid")]
+    pub fn user(mut self, user: impl fmt::Display) -> Self {
+        self.user = Some(user::User::Named(user.to_string()));
+        self
+    }
+
     /// Gives the peer and its descendants a wall clock of their own, for `Peer::clock`. Default: `false`. OTP has no such
     /// option.
     ///
@@ -565,7 +625,16 @@ impl StartOptions {
     /// The ordered list of changes that turn the origin's environment into the peer's environment.
     pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
         let inherited = self.clears_env.then(std::env::vars_os).into_iter().flatten();
-        inherited.map(|(name, _)| (name, EnvValue::Remove)).chain(self.env.iter().cloned()).collect()
+        let cleared = inherited.map(|(name, _)| (name, EnvValue::Remove));
+        let of_user = self.account.iter().filter(|_| !self.clears_env).flat_map(|account| &account.variables);
+        let of_user = of_user.map(|(name, value)| (name.into(), EnvValue::Set(value.clone())));
+        let tmp = self.tmp_dir.iter().map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
+        cleared.chain(of_user).chain(self.env.iter().cloned()).chain(tmp).collect()
+    }
+
+    /// The ids of the peer, if they differ from those of this process.
+    pub(crate) fn credentials(&self) -> Option<&crate::os::Credentials> {
+        self.account.as_ref().map(|account| &account.credentials)
     }
 
     /// Fails if these options were converted from a `Command` with a setting that peers do not support.
@@ -624,7 +693,8 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// | `stdin` | [`Input::Fed`] for `Stdio::piped()`; otherwise `/dev/null`, also for `Stdio::inherit()` |
 /// | `stdout`, `stderr` | the peer's console, also for `Stdio::null()` |
 /// | `process_group` | always a group of its own |
-/// | `uid`, `gid`, `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
+/// | `uid`, `gid` | the same, with the directories and the limits of the option [`user`](StartOptions::user) |
+/// | `arg0`, a file or another process's pipe as a standard stream | the start fails with `is_bad_option` |
 /// | `pre_exec` | **lost**: a `Command` does not show whether it has such a closure |
 ///
 /// A `Command` exposes `env_clear`, the standard streams, `uid`, `gid` and `arg0` only in its `Debug` output, so this
@@ -645,9 +715,10 @@ impl<S: Into<OsString>> From<Vec<S>> for StartOptions {
 /// ```
 impl From<&Command> for StartOptions {
     fn from(command: &Command) -> Self {
-        let command::Hidden { clears_env, pipes_input, unsupported } = command::Hidden::of(command);
+        let command::Hidden { clears_env, pipes_input, user, unsupported } = command::Hidden::of(command);
         let options = Self {
             clears_env,
+            user,
             unsupported,
             current_dir: command.get_current_dir().map(Into::into),
             input: if pipes_input { Input::Fed } else { Input::Empty },
@@ -699,6 +770,8 @@ impl fmt::Display for StartOptions {
             ("env_clear", self.clears_env.then(|| "true".to_owned())),
             ("env", (!self.env.is_empty()).then(|| format!("[{}]", env.collect::<Vec<_>>().join(", ")))),
             ("own_dir", self.own_dir.then(|| "true".to_owned())),
+            ("own_tmp", self.own_tmp.then(|| "true".to_owned())),
+            ("user", self.user.as_ref().map(|user| format!("{user:?}"))),
             ("clock", self.clock.then(|| "true".to_owned())),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),

@@ -35,7 +35,7 @@ use super::location::Location;
 use super::peer::Peer;
 use super::readiness::{Readiness, port_holders};
 use super::state_machine::Request;
-use super::{erlang, own_files, resolve};
+use super::{erlang, own_files, resolve, surroundings};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::diag::boot::{BootFailure, HostFailure, SpawnProblem};
 use crate::diag::caveat::Doubt;
@@ -195,6 +195,7 @@ pub(super) async fn begin(
     // Copy the files only after the name is reserved. Until then, another peer may be running in this directory.
     let kept = own_files::copy(options, &launch_spec.copied, host.as_ref(), request.current_dir.as_deref()).await;
     let kept = kept.map_err(|error| error.on(&*node))?;
+    surroundings::hand_over(launch_spec).await.map_err(|error| error.on(&*node))?;
     let erlang =
         erlang::prepare(launch_spec, listener.as_ref(), &mut request).await.map_err(|error| error.on(&*node))?;
     let spec = specification(launch_spec, listener.as_ref(), directory);
@@ -209,7 +210,9 @@ pub(super) async fn begin(
     let readiness = Readiness::before(launch_spec, host.as_ref(), &request).await?;
     let disk = launch_spec.disk.as_deref();
     let attached = table::intercept(disk, launch_spec.clock.as_deref(), &mut request).await?;
-    let spawned = spawn(request, launch_spec, &node, host.as_ref()).await?;
+    let closed = surroundings::closed_above_program(&request);
+    let spawned = spawn(request, launch_spec, &node, host.as_ref(), closed.as_deref()).await?;
+    spawned.process.leave_segments_to(&launch_spec.owner.owned().segments);
     if let Some(attached) = attached
         && let Err(error) = attached.await
     {
@@ -254,6 +257,9 @@ pub(super) async fn begin(
         owner: launch_spec.owner.clone(),
     });
     port_holders::add(launch_spec, &peer);
+    if let Some(closed) = closed.filter(|_| !is_restart) {
+        peer.console.note(&format!("{closed}, so the program cannot open the libraries or files beside it\n"));
+    }
     if let Some(own_files::Kept { note, outdated }) = kept {
         peer.console.note(&note);
         if let Some(path) = outdated.filter(|_| is_restart) {
@@ -310,6 +316,7 @@ async fn spawn(
     launch_spec: &LaunchSpec,
     node: &str,
     host: Option<&Arc<HostConnection>>,
+    closed: Option<&str>,
 ) -> Result<client::Spawned, Error> {
     let (LaunchSpec { name, options, kind, location, .. }, reserved) = (launch_spec, launch_spec.reserved_name());
     let program = request.program.display().to_string();
@@ -331,7 +338,13 @@ async fn spawn(
     spawned.map_err(|error| match (error.kind(), host) {
         (io::ErrorKind::AddrInUse, _) => name_in_use(name),
         (_, Some(host)) => host_failed(host.failure(program, &error)).on(node),
-        (_, None) => BootFailure::Spawn(SpawnProblem::execute(option, program, &error)).into_error().on(node),
+        (kind, None) => {
+            let failed = BootFailure::Spawn(SpawnProblem::execute(option, program, &error)).into_error().on(node);
+            match closed.filter(|_| kind == io::ErrorKind::PermissionDenied) {
+                Some(closed) => failed.hint(format!("{closed}: move the program out of that directory")),
+                None => failed,
+            }
+        }
     })
 }
 

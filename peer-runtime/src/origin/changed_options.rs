@@ -30,6 +30,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     let absolute = |path| now.on.is_none().then(|| std::path::absolute(path).ok()).flatten();
     let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
     same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
+    same("user", new.user.as_ref(), now.user.as_ref())?;
     same_switches(&new, now)?;
     same_prefix(&new, now)?;
     let mut ports = given.ports.clone();
@@ -51,6 +52,8 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         on,
         current_dir,
         own_dir,
+        own_tmp,
+        user,
         clock,
         disk,
         fillable,
@@ -65,6 +68,8 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         on,
         current_dir,
         own_dir,
+        own_tmp,
+        user,
         clock,
         disk,
         fillable,
@@ -97,6 +102,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
         ("disk", implied.disk, now.disk),
         ("clock", implied.clock, now.clock),
         ("own_dir", implied.own_dir, now.own_dir),
+        ("own_tmp", implied.own_tmp, now.own_tmp),
     ];
     switches.into_iter().try_for_each(|(option, is_on, now)| {
         same(option, (is_on || new.turned_off.contains(&option)).then_some(is_on), Some(now))

@@ -25,6 +25,7 @@ use crate::api::owner::Owner;
 use crate::faults::clock::WallClock;
 use crate::faults::device::Device;
 use crate::process::client::SpawnRequest;
+use crate::resources::Resources;
 
 /// An owner that keeps track of its peers, so that it can stop them.
 pub trait Adopter: Owner {
@@ -36,6 +37,8 @@ pub trait Adopter: Owner {
 
     /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not work in a network.
     fn place(&self, options: &mut StartOptions) -> Result<(), Error>;
+
+    fn owned(&self) -> Arc<Resources>;
 
     fn names(&self) -> &ScopedNames;
 

@@ -13,6 +13,7 @@ use peer_node::diag::error::Error;
 use crate::api::options::StartOptions;
 use crate::diag::boot::BootFailure;
 use crate::process::host::HostConnection;
+use crate::resources::planted;
 use crate::util::files::{self, CopiedFile, Placed};
 
 /// Maximum number of files that a console note lists.
@@ -82,10 +83,12 @@ pub(super) async fn copy(
         }
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
+            let (all, target) = (options.files.clone(), directory.clone());
             // A restart does not bring back the directories that the peer has removed.
             let sources = if is_first { options.files.clone() } else { Vec::new() };
             let copy =
                 move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
+            let copy = move || planted::check_copy(&all, &target).and_then(|()| copy());
             // Copy off the I/O thread, because the files may be large.
             let placed = tokio::task::spawn_blocking(copy).await;
             placed.map_err(io::Error::other).and_then(|placed| placed).map_err(|error| invalid(options, &error))?

@@ -40,6 +40,7 @@ pub(super) async fn build(options: &mut StartOptions) -> Result<(), Error> {
         stdin: Stdin::Null,
         output: Output::Separate,
         intercept: None,
+        user: None,
         namespaces: Vec::new(),
     };
     let failed = |what: String| {

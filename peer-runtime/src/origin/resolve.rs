@@ -10,7 +10,7 @@ use peer_node::diag::error::Error;
 use super::handle::{Adopter, LaunchSpec};
 use super::kind::PeerKind;
 use super::location::Location;
-use super::{changed_options, erlang, own_files, release};
+use super::{changed_options, erlang, own_files, release, surroundings};
 use crate::api::options::StartOptions;
 use crate::api::owner::PeerEvent;
 use crate::faults::table;
@@ -38,6 +38,7 @@ pub(super) async fn first(
     if let Some(label) = &id.label {
         owner.event(&id.name, PeerEvent::Labelled(label));
     }
+    surroundings::make(&mut options, &id.name, owner.owned()).await?;
     if options.own_dir && options.on.is_none() {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
@@ -68,14 +69,14 @@ pub(super) async fn first(
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
 pub(super) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
     let given = changed_options::inherit(given, old)?;
-    let StartOptions { name, on, network, serial, loan, current_dir, .. } = StartOptions::clone(&old.options);
+    let StartOptions { name, on, network, serial, loan, current_dir, tmp_dir, .. } = StartOptions::clone(&old.options);
     let mut options = StartOptions { name, on, network, serial, loan, ..given.clone() };
     options.imply();
     if options.endpoint().is_some() {
         old.owner.place(&mut options)?;
     }
     let (_, options) = checked(options, old.linked).await?;
-    let options = StartOptions { current_dir, ..options };
+    let options = StartOptions { current_dir, tmp_dir, ..options };
     let request = launch::request(&options)?;
     Ok(LaunchSpec {
         kind: PeerKind::of(&options),

@@ -20,7 +20,9 @@ pub(crate) use libraries::libraries;
 pub use limits::{read_limits, read_open_ports};
 pub(crate) use locks::{LOCK_RETRY, open_lock};
 pub use machine::core_pattern;
-pub(crate) use machine::{available_memory, awaits_crash_signal, is_dumping_core, out_of_memory_kills};
+pub(crate) use machine::{
+    available_memory, awaits_crash_signal, is_dumping_core, lacks_capability, out_of_memory_kills,
+};
 pub use parent::{stderr_of, stderr_of_parent};
 #[cfg(hosts)]
 pub(crate) use ports::{default_interface, network_identity};

@@ -1,6 +1,8 @@
 //! The code that the Linux back end and the portable back end share.
 
+pub(crate) mod accounts;
 mod addresses;
+pub(crate) mod foreign_tree;
 mod search;
 mod terminate;
 

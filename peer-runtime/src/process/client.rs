@@ -24,6 +24,7 @@ pub use handle::Process;
 pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
 pub use keeper::{end_keeper, end_with_runner, interrupted, run_by, runner};
+pub(crate) use keeper::{leader_of_run, remove_at_exit};
 use peer_inspect::Tracing;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace;

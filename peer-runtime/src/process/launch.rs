@@ -77,7 +77,18 @@ pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         Input::Empty => Stdin::Null,
     };
     let (env, current_dir) = (options.env_changes(), options.current_dir.clone());
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, stdin, output, intercept: None, namespaces: Vec::new() })
+    Ok(SpawnRequest {
+        program,
+        arg0,
+        args,
+        env,
+        current_dir,
+        stdin,
+        output,
+        intercept: None,
+        user: options.credentials().cloned(),
+        namespaces: Vec::new(),
+    })
 }
 
 /// Builds the spawn request for a helper command that runs with the environment and directory of the peer with these
@@ -92,6 +103,7 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
         stdin: Stdin::Null,
         output: Output::Console,
         intercept: None,
+        user: options.credentials().cloned(),
         namespaces: Vec::new(),
     }
 }

@@ -1,8 +1,7 @@
 //! The directory of a scope. It is made when it is first used, and removed or kept when the scope ends.
 
-use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,8 +10,11 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use super::priv_dir_name;
+use super::annex::Annex;
+use super::{priv_dir_name, retention};
+use crate::os::directory::remove;
 use crate::os::secure_dir::{self, is_secure};
+use crate::util::cargo;
 
 const PRIV_DIR: &str = "priv_dir";
 const KEEP: &str = "PEER_KEEP_DIRS";
@@ -26,6 +28,9 @@ pub(crate) struct PrivDir {
     given: OnceLock<PathBuf>,
     state: Mutex<PrivDirState>,
     keep: AtomicBool,
+    pub(crate) annex: Annex,
+    /// Returns the process whose exit ends the run.
+    runner: fn() -> u32,
 }
 
 #[derive(Debug)]
@@ -40,12 +45,14 @@ enum PrivDirState {
 }
 
 impl PrivDir {
-    pub(super) fn new(owner: Option<&str>) -> Self {
+    pub(super) fn new(owner: Option<&str>, runner: fn() -> u32) -> Self {
         Self {
             owner: owner.map(str::to_owned),
             given: OnceLock::new(),
             state: Mutex::new(PrivDirState::Unnamed),
             keep: AtomicBool::new(false),
+            annex: Annex::default(),
+            runner,
         }
     }
 
@@ -106,6 +113,7 @@ impl PrivDir {
                 }
                 Err(error) => return Err(not_made(&path, &error)),
             }
+            retention::mark(&path, (self.runner)());
             *state = PrivDirState::Made(path.clone());
             return Ok(path);
         }
@@ -113,13 +121,18 @@ impl PrivDir {
 
     /// Returns the path for the directory of the peer `name`. The peer creates the directory when it needs it.
     pub(crate) fn plan_for(&self, name: &str) -> Option<PathBuf> {
-        Some(self.plan()?.join(priv_dir_name::of_peer(name)))
+        Some(self.annex.locate(self.plan()?.join(priv_dir_name::of_peer(name))))
     }
 
     pub(crate) fn make_for(&self, name: &str) -> Result<PathBuf, Error> {
+        self.make_at_usual_place(name).map(|usual| self.annex.locate(usual))
+    }
+
+    /// Like [`make_for`](Self::make_for), but returns the link if the directory is in the annex.
+    pub(crate) fn make_at_usual_place(&self, name: &str) -> Result<PathBuf, Error> {
         let path = self.make()?.join(priv_dir_name::of_peer(name));
         // The peer may have changed the mode of its directory. The scope's directory still keeps other users out.
-        if !path.is_dir() {
+        if !path.is_dir() && self.annex.locate(path.clone()) == path {
             secure_dir::create_or_open(&path).map_err(|error| not_made(&path, &error))?;
         }
         Ok(path)
@@ -136,6 +149,8 @@ impl PrivDir {
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
+        let keep = keep || self.is_kept();
+        self.annex.end(keep)?;
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
             PrivDirState::Made(path) => path,
             PrivDirState::Planned(path) if is_secure(&path) => path,
@@ -143,47 +158,41 @@ impl PrivDir {
                 return Ok(None);
             }
         };
-        if keep || self.is_kept() {
+        self.prune_beside(&path, keep);
+        if keep {
+            // A directory that a node has created has no mark yet.
+            retention::mark(&path, (self.runner)());
             return Ok(Some(path));
         }
         let why = |error| io::Error::other(format!("cannot remove the directory `{}`: {error}", path.display()));
         remove(&path).map_err(why)?;
         Ok(None)
     }
+
+    /// Removes the directories of old runs: once in each run, or outside cargo's directory once in each process that
+    /// keeps a directory.
+    fn prune_beside(&self, own: &Path, is_kept: bool) {
+        static HAS_PRUNED: AtomicBool = AtomicBool::new(false);
+        let Some(parent) = own.parent() else { return };
+        let is_of_cargo = cargo::output_dir().is_some_and(|target| parent == target.join("tmp"));
+        if (is_of_cargo || is_kept)
+            && !HAS_PRUNED.swap(true, Ordering::Relaxed)
+            && (!is_of_cargo || retention::is_first_in_run(parent, (self.runner)()))
+        {
+            retention::prune(parent);
+        }
+    }
 }
 
 /// Makes the directory of a peer, and its parent.
 fn make_both(path: &Path) -> io::Result<()> {
+    // The origin has made the directory of a node with another user, in a parent that only root can change.
+    let is_of_root = |parent: &Path| parent.symlink_metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0);
+    if is_secure(path) && path.parent().is_some_and(is_of_root) {
+        return Ok(());
+    }
     path.parent().map_or(Ok(()), secure_dir::create_or_open)?;
     secure_dir::create_or_open(path)
-}
-
-/// Removes a directory recursively, including subdirectories that lack write permission.
-pub fn remove(path: &Path) -> io::Result<()> {
-    let removed = match fs::remove_dir_all(path) {
-        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
-            make_writable(path)?;
-            fs::remove_dir_all(path)
-        }
-        removed => removed,
-    };
-    match removed {
-        // The test has already removed the directory.
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        removed => removed,
-    }
-}
-
-/// Gives this user full permissions on `folder` and all its subdirectories. Does not follow symbolic links.
-fn make_writable(folder: &Path) -> io::Result<()> {
-    fs::set_permissions(folder, Permissions::from_mode(secure_dir::MODE))?;
-    for entry in fs::read_dir(folder)? {
-        let entry = entry?;
-        if entry.file_type()?.is_dir() {
-            make_writable(&entry.path())?;
-        }
-    }
-    Ok(())
 }
 
 fn not_made(path: &Path, error: &io::Error) -> Error {
@@ -201,19 +210,21 @@ fn ended() -> Error {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::MetadataExt;
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::os::directory::make_writable;
 
     #[test]
     fn directories_of_others_are_not_used() {
-        let planned = PrivDir::new(Some("suite::taken"));
+        let planned = PrivDir::new(Some("suite::taken"), std::process::id);
         let path = planned.plan().unwrap();
         // Simulate another user who has planted a symbolic link at the planned path.
         std::os::unix::fs::symlink("/tmp", &path).unwrap();
         let made = planned.make().unwrap();
         assert_ne!(made, path);
-        let peer = PrivDir::new(None);
+        let peer = PrivDir::new(None, std::process::id);
         peer.give(&path.join("db-1"));
         assert!(!peer.make().unwrap().starts_with(&path));
         fs::remove_file(&path).unwrap();
@@ -224,7 +235,7 @@ mod tests {
 
     #[test]
     fn directories_without_permission_are_removed() {
-        let directory = PrivDir::new(Some("suite::closed"));
+        let directory = PrivDir::new(Some("suite::closed"), std::process::id);
         let closed = directory.make_for("closed").unwrap();
         fs::create_dir(closed.join("inner")).unwrap();
         for folder in [closed.join("inner"), closed.clone()] {

@@ -16,7 +16,7 @@ use crate::util::cargo;
 const LONGEST: usize = 64;
 /// Maximum length in bytes of a directory path. A Unix socket path has at most 107 bytes, so this leaves 20 bytes for
 /// the socket's file name.
-const DIRECTORY: usize = 86;
+pub(super) const DIRECTORY: usize = 86;
 /// Number of bytes that a [`shortened`] link adds to a path.
 const LINK: usize = 7;
 /// Number of bytes that a scope's directory adds to the base path, apart from the owner's name: separators, a process

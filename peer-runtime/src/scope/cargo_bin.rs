@@ -154,6 +154,7 @@ fn build(cargo: &Path, Invocation { args, directory }: Invocation, folder: &Path
         stdin: Stdin::Null,
         output: Output::Separate,
         intercept: None,
+        user: None,
         namespaces: Vec::new(),
     };
     let messages = threads::block_on(build::output(request))?.text();

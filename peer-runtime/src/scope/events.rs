@@ -107,6 +107,12 @@ impl Adopter for Scope {
         self.is_test().then(|| self.name())
     }
 
+    fn owned(&self) -> Arc<crate::resources::Resources> {
+        // This prepares the resources of a program.
+        self.resources();
+        Arc::clone(&self.0.resources)
+    }
+
     fn names(&self) -> &ScopedNames {
         &self.0.names
     }

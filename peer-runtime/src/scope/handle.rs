@@ -25,6 +25,7 @@ use crate::api::warning::Policy;
 use crate::faults::network::ScopeNetwork;
 use crate::faults::session::OnLost;
 use crate::origin::{self, ScopedNames, Start};
+use crate::process::client::leader_of_run;
 use crate::resources::Resources;
 
 pub(super) mod ending;
@@ -73,7 +74,7 @@ impl Scope {
     pub(super) fn of_program() -> Self {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
-        let (console, resources) = (Console::of_program(), Resources::new(None));
+        let (console, resources) = (Console::of_program(), Resources::new(None, leader_of_run));
         let scope = Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new());
         scope.incidents().opened();
         scope
@@ -82,7 +83,7 @@ impl Scope {
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
     pub fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
-        let resources = Resources::new(Some(&name));
+        let resources = Resources::new(Some(&name), leader_of_run);
         Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
     }
 

@@ -41,6 +41,7 @@ impl Nested {
             let remove = move || {
                 ending
                     .run_cleanups(true)
+                    .and(ending.resources().end(false))
                     .and(resources::remove(&directory))
                     .and(resources::remove_short_links(&directory))
             };

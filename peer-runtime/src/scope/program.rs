@@ -77,7 +77,7 @@ extern "C" fn remove() {
     let Some((pid, resources, console)) = PROGRAM.get() else { return };
     // A forked child must not remove its parent's directory.
     if *pid == std::process::id() && !is_ended_by_harness() {
-        match resources.priv_dir.end(false) {
+        match resources.end(false) {
             Ok(None) => {}
             Ok(Some(path)) => console.note("", &format!("directory: {}", path.display())),
             Err(error) => console.note("", &error.to_string()),

@@ -76,9 +76,7 @@ async fn an_empty_input_is_dev_null() -> peer::Result {
 #[peer_test]
 async fn what_a_peer_cannot_have_is_refused_by_name() {
     let (command, file) = (|| Command::new("true"), || std::fs::File::open("/dev/null").unwrap());
-    let cases: [(StartOptions, &str); 7] = [
-        (command().uid(1).into(), "`uid`"),
-        (command().gid(1).into(), "`gid`"),
+    let cases: [(StartOptions, &str); 5] = [
         (command().arg0("other").into(), "`arg0`"),
         (command().stdin(file()).into(), "as `stdin`"),
         (command().stdout(file()).into(), "as `stdout`"),

@@ -182,6 +182,11 @@ pub fn counters(name: &str) -> Fields {
     Fields(text(format!("/proc/{name}").as_ref()).unwrap_or_default())
 }
 
+/// Reads the table of System V shared memory. A process outside this pid namespace has the pid 0 there.
+pub fn shared_memory() -> io::Result<String> {
+    text(Path::new("/proc/sysvipc/shm"))
+}
+
 /// Reads a kernel parameter, such as `kernel/core_pattern`.
 pub fn sysctl(name: &str) -> io::Result<String> {
     Ok(text(format!("/proc/sys/{name}").as_ref())?.trim_end().to_owned())

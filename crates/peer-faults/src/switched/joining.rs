@@ -18,6 +18,10 @@ pub(crate) async fn enter(endpoint: Endpoint, name: Option<String>, request: &mu
         .ok_or_else(|| Error::option("network", endpoint, "its network has ended"))?;
     let namespaces = unblocked(move || network.namespaces(endpoint.host(), name)).await;
     request.namespaces = namespaces.map_err(|error| Error::new(ErrorKind::Io, Operation::Start, error.to_string()))?;
+    if request.user.is_some() {
+        // The network's user namespace has only one user. Root can enter the other namespaces without it.
+        request.namespaces.retain(|path| !path.ends_with("ns/user"));
+    }
     // Remove the proxy variables, because the machine's proxy is unreachable from the network. The option `env` is
     // applied later and can set them again.
     request.env.splice(..0, PROXIES.map(|name| (name.into(), EnvValue::Remove)));

@@ -22,6 +22,7 @@ use peer_report::facts::files::FileEntry;
 use peer_runtime::diag::state::PeerState;
 use peer_runtime::origin::Footprint;
 use peer_runtime::os;
+use peer_runtime::resources::{is_moved_dir, planted};
 use peer_runtime::util::files::{FetchedFile, is_log};
 
 use super::{cores, run};
@@ -93,7 +94,11 @@ impl Files {
         let mut files = Self::default();
         let groups = groups.zip(1..).map(|(directory, number)| (directory, format!("group-files/{number}")));
         let folders: VecDeque<_> = own.map(|own| (own, "files".to_owned())).into_iter().chain(groups).collect();
-        let roots: Vec<PathBuf> = folders.iter().filter_map(|(folder, _)| folder.canonicalize().ok()).collect();
+        let entries =
+            folders.iter().flat_map(|(folder, _)| fs::read_dir(folder).into_iter().flatten().flatten().take(LISTED));
+        let moved = entries.map(|entry| entry.path()).filter(|path| is_moved_dir(path));
+        let roots = folders.iter().map(|(folder, _)| folder.clone()).chain(moved);
+        let roots: Vec<PathBuf> = roots.filter_map(|folder| folder.canonicalize().ok()).collect();
         let mut found = files.walk(folders);
         let shared =
             shared.into_iter().zip(1..).map(|(directory, number)| (directory, format!("shared-logs/{number}")));
@@ -162,7 +167,7 @@ impl Files {
                 let (source, path) = (entry.path(), format!("{path}/{}", encoded(&entry.file_name())));
                 match entry.metadata() {
                     _ if is_secret(&source) => self.leave_out(source, 0, "may hold a secret"),
-                    Ok(metadata) if metadata.is_dir() => folders.push_back((source, path)),
+                    Ok(metadata) if metadata.is_dir() || is_moved_dir(&source) => folders.push_back((source, path)),
                     Ok(metadata) if metadata.is_file() => {
                         found.push(Found { readable: source.clone(), source, path, metadata })
                     }
@@ -224,6 +229,7 @@ impl Files {
 
     /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
+        planted::check(&file.readable)?;
         let mut from = File::options()
             .read(true)
             .custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed())

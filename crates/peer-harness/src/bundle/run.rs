@@ -15,16 +15,13 @@ use std::sync::LazyLock;
 use std::time::SystemTime;
 use std::{fs, io};
 
-use peer_base::util::timeouts::BUNDLES_KEPT;
 use peer_base::util::{name, setting, sort};
 use peer_report::page;
 use peer_runtime::os::processes::start_time;
 use peer_runtime::os::secure_dir;
 use peer_runtime::process::client;
+use peer_runtime::resources::retention;
 use peer_runtime::util::cargo;
-
-/// The number of most recent runs whose bundles are kept.
-const KEPT: usize = 10;
 
 /// The environment variable that selects a directory for bundles instead of `peer-dumps`. A relative path is resolved
 /// in cargo's target directory. An empty value or `off` disables bundles.
@@ -112,13 +109,13 @@ fn remove_old(parent: &Path) -> io::Result<()> {
         runs.extend(entry?.file_name().to_str().and_then(|name| Some((time_of(name)?, name.to_owned()))));
     }
     sort::by_key(&mut runs, Clone::clone);
-    for (started, old) in runs.iter().rev().skip(KEPT - 1) {
-        // Keep a run whose index has changed recently: a long run may still be adding bundles.
-        let changed = fs::metadata(parent.join(old).join(page::FILE)).and_then(|list| list.modified());
-        if changed.unwrap_or(*started).elapsed().is_ok_and(|age| age > BUNDLES_KEPT) {
-            // Ignore errors: another run may be removing the same directory.
-            let _ = fs::remove_dir_all(parent.join(old));
-        }
+    // Keep a run whose index has changed recently: a long run may still be adding bundles.
+    let changed = |(started, name): &(SystemTime, String)| {
+        fs::metadata(parent.join(name).join(page::FILE)).and_then(|list| list.modified()).unwrap_or(*started)
+    };
+    for (_, old) in retention::expired(&runs, changed) {
+        // Ignore errors: another run may be removing the same directory.
+        let _ = fs::remove_dir_all(parent.join(old));
     }
     Ok(())
 }

@@ -106,7 +106,9 @@ fn reserve(directory: &Path) -> bool {
 
 fn size_of_files(directory: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
-        Ok(found) if found.is_dir() => size_of_files(&entry.path()),
+        Ok(found) if found.is_dir() || peer_runtime::resources::is_moved_dir(&entry.path()) => {
+            size_of_files(&entry.path())
+        }
         Ok(found) => found.len(),
         Err(_) => 0,
     };

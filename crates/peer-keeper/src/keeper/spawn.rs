@@ -45,6 +45,7 @@ pub(super) fn spawn(
         open_files: spawn.open_files,
         namespaces: &spawn.namespaces,
         interception,
+        user: spawn.user.as_ref(),
         is_held: spawn.is_held,
     };
     os::spawn(signals, &plan).map_err(|(step, error)| SpawnFailure { step, errno: errno(&error) })

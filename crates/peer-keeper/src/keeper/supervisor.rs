@@ -9,15 +9,17 @@ use rustix::io::Errno;
 use rustix::process::{Signal, WaitId, WaitIdOptions, WaitOptions};
 
 mod grace;
+mod leftovers;
 mod pausing;
 
 use self::grace::Grace;
-use super::origin_socket::{Descriptors, OriginSocket};
+use self::leftovers::{BETWEEN_LOOKS, Leftovers};
+use super::origin_socket::{Descriptors, OriginSocket, Received};
 use super::spawn;
 use crate::os::process_tag::ProcessTag;
 use crate::os::tree::{self, Found, Roots, Search, SubtreeKill};
 use crate::os::{self, Interceptor, NameLease, Orphans, SignalFd};
-use crate::wire::{CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step};
+use crate::wire::{CrashedChild, Exit, FromKeeper, LeakedProcess, ProcessEvent, Spawn, SpawnFailure, Step, ToKeeper};
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::{Deadline, LOOK_AGAIN, UNLIMITED};
 
@@ -55,6 +57,7 @@ pub(super) struct Supervisor {
     /// The tags of the guards that clean up while the keeper exits. Their descendants are not killed as orphans.
     spared: HashSet<ProcessTag>,
     inherited: Orphans,
+    leftovers: Leftovers,
 }
 
 impl Supervisor {
@@ -75,6 +78,7 @@ impl Supervisor {
             tags: HashMap::new(),
             spared: HashSet::new(),
             inherited,
+            leftovers: Leftovers::default(),
         }
     }
 
@@ -83,7 +87,31 @@ impl Supervisor {
         (self.socket.awaited(), PollFd::new(&self.signals, PollFlags::IN))
     }
 
+    /// Reads the requests that have arrived, and records the directories that they name.
+    pub(super) fn receive(&mut self) -> io::Result<Received> {
+        let received = self.socket.receive()?;
+        if let Received::Some(requests) = &received {
+            for request in requests {
+                if let ToKeeper::RemoveAtExit(directory) = &request.message {
+                    self.leftovers.directories.insert(directory.into());
+                }
+            }
+        }
+        Ok(received)
+    }
+
+    /// Tells the origin about the segments that descendants have created since the last call.
+    fn look_for_segments(&mut self) {
+        for (child, segment) in self.leftovers.new_segments() {
+            if let Some(tag) = self.tags.get(&child).copied().or_else(|| self.inherited.tag(child)) {
+                self.socket.queue(&FromKeeper::Created { tag, segment });
+            }
+        }
+    }
+
     pub(super) fn spawn(&mut self, spawn: &Spawn, descriptors: Descriptors) -> io::Result<()> {
+        // An older segment must be known before the new process can get the pid of its creator.
+        self.look_for_segments();
         let spawned = match descriptors {
             Some(descriptors) => spawn::hold_name(spawn).and_then(|name| {
                 Ok((name, spawn::spawn(&self.signals, self.nice, self.interceptor, spawn, &descriptors)?))
@@ -114,7 +142,8 @@ impl Supervisor {
         (self.tags.get(&child.pid) == Some(&tag)).then_some(child.pid)
     }
 
-    pub(super) fn kill(&self, tag: ProcessTag) {
+    pub(super) fn kill(&mut self, tag: ProcessTag) {
+        self.look_for_segments();
         if let Some(pid) = self.running(tag) {
             kill_group(pid);
             signal(pid, Signal::KILL);
@@ -130,6 +159,7 @@ impl Supervisor {
     /// Signals the child's descendant `pid`, or the child itself if it has no such descendant.
     pub(super) fn signal(&mut self, tag: ProcessTag, pid: u32, number: i32) {
         let Some((child, which)) = self.running(tag).zip(Signal::from_named_raw(number)) else { return };
+        self.look_for_segments();
         // The node may be a descendant of the child, if a wrapper command such as `strace` started it.
         let below = if pid == child { None } else { self.below(tag).into_iter().find(|found| found.seen.pid == pid) };
         match below {
@@ -142,6 +172,7 @@ impl Supervisor {
     /// Reaps children that have ended, and continues unfinished kills and pauses. Returns how long the caller may wait
     /// before the next call.
     pub(super) fn poll_children(&mut self) -> io::Result<Duration> {
+        self.look_for_segments();
         self.socket.flush()?;
         // Drain the signal descriptor and ignore its content, since `waitid` reports which child has exited. The read
         // fails if no signal is pending.
@@ -169,7 +200,8 @@ impl Supervisor {
         Ok(match (more, undone) {
             (true, _) => Duration::ZERO,
             (false, true) => LOOK_AGAIN,
-            (false, false) => UNLIMITED,
+            (false, false) if self.children.is_empty() => UNLIMITED,
+            (false, false) => BETWEEN_LOOKS,
         })
     }
 
@@ -314,6 +346,7 @@ impl Supervisor {
                 ended |= !self.tags.contains_key(&pid) && self.reap(pid);
             }
             if !found.is_empty() || !ended {
+                self.look_for_segments();
                 return found;
             }
         }
@@ -333,6 +366,9 @@ impl Supervisor {
             self.spared.clear();
         }
         self.kill_orphans();
+        // The origin may have named a directory just before it was killed.
+        while matches!(self.receive(), Ok(Received::Some(_))) {}
+        self.leftovers.remove();
     }
 
     fn kill_orphans(&mut self) {
@@ -354,10 +390,8 @@ impl Supervisor {
     }
 
     /// Call it before reaping the orphan, while its tag and its name can still be read.
-    fn report_crash_of_orphan(&mut self, pid: u32) {
-        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        let status = tree::pid(pid).ok().and_then(|id| rustix::process::waitid(WaitId::Pid(id), options).ok()?);
-        if let Some(signal) = status.and_then(|status| status.terminating_signal())
+    fn report_crash_of_orphan(&mut self, pid: u32, signal: Option<i32>) {
+        if let Some(signal) = signal
             && Reason::Killed(signal).is_crash_signal()
             && let Some(tag) = self.inherited.tag(pid).filter(|tag| self.children.contains_key(tag))
         {
@@ -369,10 +403,13 @@ impl Supervisor {
     /// Reaps a child if it has exited. Returns whether it was reaped.
     fn reap(&mut self, pid: u32) -> bool {
         let Ok(id) = tree::pid(pid) else { return false };
-        if !self.tags.contains_key(&pid) {
-            self.report_crash_of_orphan(pid);
-        }
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         // Fails for a process that is not a child of this one.
+        let Ok(Some(status)) = rustix::process::waitid(WaitId::Pid(id), options) else { return false };
+        self.look_for_segments();
+        if !self.tags.contains_key(&pid) {
+            self.report_crash_of_orphan(pid, status.terminating_signal());
+        }
         let reaped = matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_)));
         if reaped {
             self.inherited.reaped(pid);

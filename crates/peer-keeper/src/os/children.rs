@@ -6,6 +6,7 @@ use std::os::fd::BorrowedFd;
 
 use serde::{Deserialize, Serialize};
 
+use super::credentials::Credentials;
 use super::process_tag::ProcessTag;
 
 /// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the keeper, and only it
@@ -27,6 +28,7 @@ pub(crate) struct SpawnPlan<'a> {
     pub(crate) standard: [BorrowedFd<'a>; 3],
     pub(crate) tag: ProcessTag,
     pub(crate) nice: i32,
+    pub(crate) user: Option<&'a Credentials>,
     /// The umask of the new process. With `None`, it inherits the keeper's umask.
     pub(crate) umask: Option<u32>,
     /// The soft limit on open files of the new process.
@@ -50,6 +52,7 @@ pub enum Step {
     Execute,
     Intercept,
     Network,
+    User,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

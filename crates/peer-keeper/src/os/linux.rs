@@ -6,13 +6,16 @@ mod hold;
 mod leases;
 mod namespaces;
 mod orphans;
+mod shared_memory;
 mod signals;
+mod user;
 
 pub(crate) use clone::spawn;
 pub use handle::ProcessHandle;
 pub use leases::NameLease;
-pub(crate) use orphans::{Orphans, has_tag};
-pub use orphans::{is_below_a_peer, kill_unkept, listed_children, new_tag};
+pub(crate) use orphans::Orphans;
+pub use orphans::{has_tag, is_below_a_peer, kill_unkept, listed_children, new_tag};
+pub(crate) use shared_memory::{remove_segment, segment_table};
 pub(crate) use signals::{SignalFd, block_signals, close_from};
 
 /// Children do not inherit descriptors that are received with this flag.

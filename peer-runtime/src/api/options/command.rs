@@ -4,6 +4,8 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::user::User;
+
 /// If a program name, an argument or a directory contains a NUL byte, `Command` stores this placeholder instead.
 const HAD_NUL: &str = "<string-with-nul>";
 
@@ -11,6 +13,7 @@ const HAD_NUL: &str = "<string-with-nul>";
 pub(super) struct Hidden {
     pub(super) clears_env: bool,
     pub(super) pipes_input: bool,
+    pub(super) user: Option<User>,
     pub(super) unsupported: Option<Unsupported>,
 }
 
@@ -33,15 +36,13 @@ impl Hidden {
         let program = lines.iter().find_map(|line| line.strip_prefix("program: "));
         let words = command.get_args().chain([command.get_program()]);
         let has_nul = words.chain(command.get_current_dir().map(Path::as_os_str)).any(|word| word == HAD_NUL);
-        let user = "remove that setting from the `Command`, and put `setpriv --reuid=USER --regid=GROUP \
-            --clear-groups` in front of the program's command line";
+        let id = |field: &str| after(&format!("{field}: Some("))?.trim_end_matches(',').parse().ok();
+        let (uid, gid) = (id("uid"), id("gid"));
         let output =
             "remove that setting from the `Command`, and read the output with `Peer::output` or `Peer::wait_for_line`";
         let settings = [
             (has_nul, "a NUL byte", "remove it"),
-            (is_set("uid"), "`uid`", user),
-            (is_set("gid"), "`gid`", user),
-            (is_set("groups"), "`groups`", user),
+            (is_set("groups"), "`groups`", "remove that setting from the `Command`, and set the option `user`"),
             (
                 after("args: [").zip(program).is_some_and(|(first, program)| first != program),
                 "`arg0`",
@@ -54,6 +55,7 @@ impl Hidden {
         Self {
             clears_env: lines.contains(&"clear: true,"),
             pipes_input: after("stdin: Some(") == Some("MakePipe,"),
+            user: uid.or(gid).map(|_| User::OfCommand { uid, gid }),
             unsupported: settings.into_iter().find_map(|(is, what, hint)| is.then_some(Unsupported { what, hint })),
         }
     }

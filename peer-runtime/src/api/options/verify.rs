@@ -53,6 +53,7 @@ impl StartOptions {
         }
         self.verify_erlang()?;
         self.verify_devices()?;
+        self.verify_surroundings()?;
         self.verify_launcher()?;
         self.verify_program()?;
         self.verify_ready()?;
@@ -124,6 +125,16 @@ impl StartOptions {
         if let (Some(erlang), Some(release)) = (&mut self.erlang, &self.release) {
             erlang.select(release)?;
         }
+        if let Some(user) = &self.user {
+            self.account = user.account()?;
+            if self.account.is_some() && self.clock {
+                user.require("SYS_PTRACE", "with `clock`, it")?;
+            }
+            if self.account.is_some() && self.endpoint().is_some() {
+                let hint = "remove `user`: in a network, a peer does not run as root";
+                user.require("SYS_ADMIN", "with `network`, it").map_err(|error| error.hint(hint))?;
+            }
+        }
         if let Some(dir) = &self.current_dir {
             let absolute = std::path::absolute(dir);
             self.current_dir = Some(absolute.map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?);
@@ -186,6 +197,23 @@ impl StartOptions {
             );
         }
         Ok(())
+    }
+
+    /// Validates `own_tmp` and `user`.
+    fn verify_surroundings(&self) -> Result<(), Error> {
+        let is_elsewhere = || self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some();
+        let only_here = "it works only for a peer on this machine";
+        if self.own_tmp && is_elsewhere() {
+            return refuse("own_tmp", true, only_here);
+        }
+        if self.own_tmp && self.env.iter().any(|(name, value)| name == "TMPDIR" && matches!(value, EnvValue::Set(_))) {
+            return refuse("own_tmp", true, "the option `env` also sets `TMPDIR`: remove one of them");
+        }
+        match &self.user {
+            Some(user) if is_elsewhere() => Err(user.refusal(only_here)),
+            Some(user) if self.is_erlang() => Err(user.refusal("it cannot be combined with `erlang`")),
+            _ => Ok(()),
+        }
     }
 
     fn verify_devices(&self) -> Result<(), Error> {

@@ -34,3 +34,9 @@ pub(crate) fn awaits_crash_signal(pid: u32, is_traced: bool) -> bool {
     crate::os::CRASH_SIGNALS.iter().any(|signal| pending >> (signal - 1) & 1 == 1)
         || is_traced && status.state() == Some(RunState::Traced)
 }
+
+/// Whether this thread is known to lack a capability, such as `SYS_ADMIN`.
+pub(crate) fn lacks_capability(name: &str) -> bool {
+    let (wanted, own) = (rustix::thread::CapabilitySet::from_name(name), rustix::thread::capabilities(None).ok());
+    wanted.zip(own).is_some_and(|(wanted, own)| !own.effective.contains(wanted))
+}

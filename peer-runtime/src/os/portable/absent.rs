@@ -65,3 +65,7 @@ pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bo
     let why = "`Connection::Tcp` to an Erlang node needs Linux with glibc; use `Connection::StandardIo`";
     Err(io::Error::new(io::ErrorKind::Unsupported, why))
 }
+
+pub(crate) fn lacks_capability(_: &str) -> bool {
+    false
+}

@@ -53,6 +53,10 @@ pub(super) fn make(request: &SpawnRequest) -> io::Result<([OwnedFd; DESCRIPTORS]
     };
     for fd in [Some(&stdin), frames.as_ref(), console.as_ref()].into_iter().flatten() {
         rustix::io::ioctl_fionbio(fd, true)?;
+        if let Some(user) = &request.user {
+            // On Linux, only the owner of a pipe can open it again as `/dev/stderr`. Other systems refuse the change.
+            let _ = std::os::unix::fs::fchown(fd, Some(user.uid), Some(user.gid));
+        }
     }
     Ok(([directory.into(), stdin_read, out, err], (stdin, frames, console)))
 }

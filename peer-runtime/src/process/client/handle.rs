@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
@@ -22,7 +22,9 @@ use tokio::sync::{oneshot, watch};
 use super::memory;
 use crate::api::peer_ip::HostAddress;
 use crate::os::processes::{self, Seen};
+use crate::os::segments::Segment;
 use crate::os::{self, process_tag::ProcessTag};
+use crate::resources::Segments;
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.
 const EXAMINED: Duration = Duration::from_secs(2);
@@ -70,6 +72,9 @@ pub struct Process {
     /// The processes that this process leaked. Set once all its descendants have exited.
     gone: watch::Sender<Option<Vec<LeakedProcess>>>,
     crashed_children: Mutex<Vec<CrashedChild>>,
+    pub(super) spawned: SystemTime,
+    /// Collects the segments that this process and its descendants create.
+    segments: Mutex<Segments>,
     /// The sequence number of the latest pause or resume request. The lock allows only one request at a time. The
     /// number is used to ignore late answers to earlier requests.
     turn: tokio::sync::Mutex<u32>,
@@ -96,6 +101,8 @@ impl Process {
             ran_out_of_memory,
             gone,
             crashed_children: Mutex::default(),
+            spawned: os::true_time(),
+            segments: Mutex::default(),
             turn,
             pausing,
             examining: Mutex::default(),
@@ -178,6 +185,20 @@ impl Process {
     /// Returns the descendants whose crash only the keeper has seen. Call it once the process is [`gone`](Self::gone).
     pub(crate) fn crashed_children(&self) -> Vec<CrashedChild> {
         self.crashed_children.lock().clone()
+    }
+
+    /// Adds the System V segments of this process and its descendants to `owner`, now and from now on.
+    pub(crate) fn leave_segments_to(&self, owner: &Segments) {
+        self.segments.lock().merge_into(owner);
+    }
+
+    pub(super) fn created(&self, segment: Segment) {
+        self.segments.lock().add(segment);
+    }
+
+    /// Whether the process `pid` has the tag of this process, and so descends from it.
+    pub(super) fn has_tagged(&self, pid: u32) -> bool {
+        self.tag > os::process_tag::UNIQUE && os::has_tag(pid, &[self.tag].into())
     }
 
     /// Whether the kernel has killed any process for lack of memory since this process was spawned. Call it after this

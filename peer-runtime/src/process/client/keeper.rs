@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, OnceLock};
 
@@ -29,7 +30,7 @@ use super::request::spawn_error;
 use crate::diag::boot::shortage;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
-use crate::os::{self, loader, processes};
+use crate::os::{self, loader, processes, segments};
 
 /// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();
@@ -47,6 +48,11 @@ pub fn runner() -> Option<u32> {
     RUNNER.get().copied()
 }
 
+/// The process whose exit ends the run: nextest, cargo, or else the test executable.
+pub(crate) fn leader_of_run() -> u32 {
+    runner().unwrap_or_else(|| crate::process::run::Run::own().pid)
+}
+
 /// Makes this process end with its test runner, even if it starts no peer.
 pub fn end_with_runner() -> io::Result<()> {
     let start = |_| threads::block_on(io_thread::run(async { Keeper::current().map(drop) }));
@@ -61,6 +67,13 @@ pub fn interrupted() {
     if let Some(keeper) = current {
         keeper.socket.request(&ToKeeper::Interrupted);
     }
+}
+
+/// Makes the keeper remove `directory` when this process is gone.
+pub(crate) async fn remove_at_exit(directory: PathBuf) {
+    let request = ToKeeper::RemoveAtExit(directory.into());
+    // If no keeper can start, the next spawn reports that.
+    let _ = io_thread::run(async move { Keeper::current().map(|keeper| keeper.socket.request(&request)) }).await;
 }
 
 type Answer = oneshot::Sender<io::Result<Arc<Process>>>;
@@ -186,6 +199,7 @@ impl Keeper {
             match message {
                 FromKeeper::Spawned { tag, outcome: Ok(pid) } => self.spawned(tag, pid),
                 FromKeeper::Spawned { tag, outcome: Err(why) } => self.refused(tag, spawn_error(why)),
+                FromKeeper::Created { tag, segment } => self.running(tag).iter().for_each(|it| it.created(segment)),
                 FromKeeper::Unable { why } => self.failed(why),
                 FromKeeper::Process { tag, event } => {
                     let process = self.running(tag);
@@ -268,7 +282,11 @@ impl Keeper {
             let _ = keeper.kill();
             let _ = keeper.wait();
             let search = Search::default();
-            SubtreeKill::new(None).finish(|| search.below(&roots));
+            SubtreeKill::new(None).finish(|| {
+                let found = search.below(&roots);
+                claim_segments(&running, &unkept);
+                found
+            });
             unkept.into_iter().for_each(os::kill_unkept);
             for process in running {
                 process.happened(ProcessEvent::Gone { leaked: Vec::new() });
@@ -277,6 +295,18 @@ impl Keeper {
         // Kill the remaining processes on a separate thread, because scanning all processes is slow. If the thread
         // cannot be started, the waiting callers time out.
         drop(threads::spawn("peer-sweeper", sweep));
+    }
+}
+
+/// Finds the segments that a lost keeper has not reported. `unkept` has the pids of the processes that died with it.
+fn claim_segments(running: &[Arc<Process>], unkept: &[u32]) {
+    for row in segments::list() {
+        let pid = row.segment.pid;
+        let is_creator = |process: &&Arc<Process>| {
+            unkept.contains(&pid) && row.is_of(process.pid, process.spawned)
+                || process.has_tagged(pid) && row.is_of(pid, processes::start_time(pid))
+        };
+        running.iter().filter(is_creator).for_each(|process| process.created(row.segment));
     }
 }
 

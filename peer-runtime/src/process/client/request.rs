@@ -54,6 +54,8 @@ pub struct SpawnRequest {
     /// The paths of the namespaces that the process joins.
     pub namespaces: Vec<String>,
     pub intercept: Option<Vec<u8>>,
+    /// The user of the process, if it is not that of this process.
+    pub user: Option<os::Credentials>,
 }
 
 impl SpawnRequest {
@@ -111,6 +113,7 @@ impl SpawnRequest {
             is_held: false,
             namespaces: self.namespaces.clone(),
             intercept: self.intercept.clone(),
+            user: self.user.clone(),
         })
     }
 }
@@ -140,6 +143,7 @@ pub(super) fn spawn_error(SpawnFailure { step, errno }: SpawnFailure) -> io::Err
             format!("the kernel refuses the seccomp listener that the option `disk` needs, as does `clock`: {error}"),
         ),
         Step::Network => io::Error::new(io::ErrorKind::NetworkDown, format!("cannot join its network: {error}")),
+        Step::User => io::Error::other(format!("cannot become the user that the option `user` names: {error}")),
         Step::Directory => not_entered(&error),
     }
 }

@@ -49,7 +49,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
     if let Some(post_process) = &options.post_process_args {
         args = post_process(args);
     }
-    let (mut env, current_dir) = (options.env.clone(), options.current_dir.clone());
+    let (mut env, current_dir) = (options.env_changes(), options.current_dir.clone());
     if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
         if options.post_process_args.is_none() {
             // Quote the arguments, because `ssh` joins them into one command for the remote shell.
@@ -69,6 +69,7 @@ pub(super) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
         stdin: Stdin::Pipe,
         output,
         intercept: None,
+        user: None,
         namespaces: Vec::new(),
     })
 }

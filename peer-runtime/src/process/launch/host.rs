@@ -126,6 +126,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         stdin: Stdin::Pipe,
         output: Output::Separate,
         intercept: None,
+        user: None,
         namespaces: Vec::new(),
     }
 }

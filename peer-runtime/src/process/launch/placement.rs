@@ -88,6 +88,8 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
     let stays = options.disk
         || options.clock
+        || options.own_tmp
+        || options.user.is_some()
         || options.exec.is_some()
         || options.program.is_some()
         || options.detached == Some(false)

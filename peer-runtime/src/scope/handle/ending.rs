@@ -65,7 +65,7 @@ impl Scope {
         let keeps = (!passed || own.is_kept()) && leases.iter().any(HostLease::has_own_dir);
         let there: Vec<_> =
             here.iter().flat_map(|here| leases.iter().filter_map(|lease| lease.clear(here, keeps))).collect();
-        let kept = own.end(!passed)?.or_else(|| there.into_iter().next());
+        let kept = self.0.resources.end(!passed)?.or_else(|| there.into_iter().next());
         if kept.is_some() { Ok(kept) } else { cleaned.map(|()| None) }
     }
 

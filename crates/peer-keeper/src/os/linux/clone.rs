@@ -14,6 +14,7 @@ use rustix::process::Pid;
 use super::hold;
 use super::namespaces::Joining;
 use super::signals::SignalFd;
+use super::user::{Switch, staying_dumpable};
 use crate::os::children::{SpawnPlan, Step};
 use crate::os::open_files;
 use crate::os::procfs::Proc;
@@ -34,6 +35,7 @@ struct CloneContext<'a> {
     args: Vec<*const c_char>,
     env: Vec<*const c_char>,
     joining: Option<Joining>,
+    user: Option<Switch>,
     parent: libc::pid_t,
     /// The highest open descriptor, or 0 if `close_range` is available to close all descriptors at once.
     highest: RawFd,
@@ -50,6 +52,7 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
         args: pointers(plan.args),
         env: pointers(plan.env),
         joining: Joining::open(plan.namespaces, plan.directory).map_err(|error| (Step::Network, error))?,
+        user: plan.user.map(Switch::to),
         // SAFETY: `getpid` always succeeds.
         parent: unsafe { libc::getpid() },
         highest: if closes_ranges() { 0 } else { highest_descriptor() },
@@ -61,7 +64,7 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
     // SAFETY: the child runs on `stack` and shares this address space. This thread, the only one, is suspended until
     // the child has called `execve` or exited. `child` makes only system calls. All signals are blocked, so no handler
     // runs in the child.
-    let pid = unsafe {
+    let mut clone = || unsafe {
         libc::clone(
             child,
             top.cast(),
@@ -69,6 +72,7 @@ pub(crate) fn spawn(signals: &SignalFd, plan: &SpawnPlan<'_>) -> Result<u32, Pro
             (&raw mut context).cast::<c_void>(),
         )
     };
+    let pid = if plan.user.is_some() { staying_dumpable(clone) } else { clone() };
     if pid < 0 {
         return Err((Step::Fork, io::Error::last_os_error()));
     }
@@ -109,11 +113,7 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
     // can matter is checked.
     unsafe {
         let errno = || *libc::__errno_location();
-        libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
-        if libc::getppid() != context.parent {
-            // The parent exited before the `prctl` call, so the kernel will never send the parent-death signal.
-            libc::_exit(127);
-        }
+        end_with(context.parent);
         // Each peer gets its own session, so that its descendants cannot join a process group of another peer.
         if libc::setsid() < 0 {
             return Err((Step::Fork, errno()));
@@ -147,6 +147,13 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
         if plan.is_held {
             hold::stop_at_exec();
         }
+        let mut opened = None;
+        if let Some(user) = &context.user {
+            let program = plan.programs.iter().find(|program| libc::access(program.as_ptr(), libc::X_OK) == 0);
+            opened = program.map(|program| libc::open(program.as_ptr(), libc::O_PATH | libc::O_CLOEXEC));
+            user.make().map_err(|errno| (Step::User, errno.raw_os_error()))?;
+            end_with(context.parent);
+        }
         // Lower the limit last, because the earlier steps open descriptors beside all those of the keeper.
         open_files::set(plan.open_files);
         let mut refused = libc::ENOENT;
@@ -160,7 +167,27 @@ fn prepare_and_execute(context: &CloneContext<'_>) -> Result<(), (Step, c_int)> 
                 other => return Err((Step::Execute, other)),
             }
         }
+        if let Some(program) = opened {
+            // The program may be below a directory that the user cannot enter. This fails for a script, whose
+            // interpreter needs a path.
+            libc::fexecve(program, context.args.as_ptr(), context.env.as_ptr());
+        } else if context.user.is_some() && plan.programs.len() > 1 {
+            // A closed directory in root's `PATH` must not hide that the program is missing.
+            refused = libc::ENOENT;
+        }
         Err((Step::Execute, refused))
+    }
+}
+
+/// Makes the kernel kill the child when `parent` ends.
+fn end_with(parent: libc::pid_t) {
+    // SAFETY: these system calls take no pointers.
+    unsafe {
+        libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL);
+        if libc::getppid() != parent {
+            // The parent exited before the `prctl` call, so the kernel will never send the parent-death signal.
+            libc::_exit(127);
+        }
     }
 }
 

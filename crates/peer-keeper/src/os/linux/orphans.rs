@@ -62,7 +62,7 @@ fn tag(pid: u32) -> Option<ProcessTag> {
     Proc::Id(pid).limits().ok()?.number("Max file locks")
 }
 
-pub(crate) fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
+pub fn has_tag(pid: u32, tags: &HashSet<ProcessTag>) -> bool {
     tag(pid).is_some_and(|tag| tags.contains(&tag))
 }
 

@@ -113,7 +113,7 @@ pub fn listed_children(_: u32) -> Option<Vec<u32>> {
     None
 }
 
-pub(crate) fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
+pub fn has_tag(pid: u32, wanted: &HashSet<ProcessTag>) -> bool {
     tags(pid).iter().any(|tag| wanted.contains(tag))
 }
 

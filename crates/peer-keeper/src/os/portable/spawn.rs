@@ -114,12 +114,19 @@ fn prepare(plan: &SpawnPlan<'_>, unwanted: &[RawFd]) -> Result<(), (Step, Errno)
     let _ = process::setpriority_process(None, plan.nice);
     open_files::set(plan.open_files);
     // SAFETY: `umask` and `close` accept any number, and all zeroes is an empty signal set. The child never drops the
-    // values that own these descriptors.
+    // values that own these descriptors. `setgroups` reads as many groups as the list has.
     unsafe {
         if let Some(mask) = plan.umask {
             libc::umask(mask as libc::mode_t);
         }
         libc::sigprocmask(libc::SIG_SETMASK, &std::mem::zeroed(), ptr::null_mut());
+        if let Some(user) = plan.user
+            && (libc::setgroups(user.groups.len() as _, user.groups.as_ptr()) != 0
+                || libc::setgid(user.gid) != 0
+                || libc::setuid(user.uid) != 0)
+        {
+            return Err((Step::User, Errno::from_io_error(&io::Error::last_os_error()).unwrap_or(Errno::PERM)));
+        }
         for fd in unwanted {
             libc::close(*fd);
         }

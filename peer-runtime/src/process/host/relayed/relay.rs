@@ -249,7 +249,18 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     let stdin = if has_input { Stdin::Pipe } else { Stdin::Null };
     let output = if has_frames { Output::Separate } else { Output::Console };
     let (program, current_dir) = (program.into(), current_dir.map(Into::into));
-    Ok(SpawnRequest { program, arg0, args, env, current_dir, stdin, output, intercept: None, namespaces: Vec::new() })
+    Ok(SpawnRequest {
+        program,
+        arg0,
+        args,
+        env,
+        current_dir,
+        stdin,
+        output,
+        intercept: None,
+        user: None,
+        namespaces: Vec::new(),
+    })
 }
 
 fn failure(error: &io::Error) -> FarSpawnFailure {

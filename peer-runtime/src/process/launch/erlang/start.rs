@@ -183,6 +183,7 @@ mod tests {
             output: Output::Separate,
             namespaces: Vec::new(),
             intercept: None,
+            user: None,
         }
     }
 

@@ -1,0 +1,56 @@
+//! Changes the user of one thread. The C library's functions would change all threads, and take locks to do so.
+
+use std::io;
+
+use rustix::process::{Gid, Uid, dumpable_behavior, set_dumpable_behavior};
+use rustix::thread::{self, CapabilitySet, CapabilitySets};
+
+use crate::os::credentials::Credentials;
+
+/// A change of user that a new process can make without allocating.
+pub(super) struct Switch {
+    uid: Uid,
+    gid: Gid,
+    groups: Vec<Gid>,
+}
+
+impl Switch {
+    pub(super) fn to(user: &Credentials) -> Self {
+        let groups = user.groups.iter().copied().map(Gid::from_raw).collect();
+        Self { uid: Uid::from_raw(user.uid), gid: Gid::from_raw(user.gid), groups }
+    }
+
+    /// Becomes the user for good. The kernel then clears the parent-death signal.
+    pub(super) fn make(&self) -> rustix::io::Result<()> {
+        thread::set_thread_groups(&self.groups)?;
+        thread::set_thread_res_gid(self.gid, self.gid, self.gid)?;
+        thread::set_thread_res_uid(self.uid, self.uid, self.uid)?;
+        if self.uid.is_root() {
+            return Ok(());
+        }
+        // The kernel keeps the inheritable capabilities, and with some secure bits all of them.
+        let none = CapabilitySet::empty();
+        thread::set_capabilities(None, CapabilitySets { effective: none, permitted: none, inheritable: none })
+    }
+}
+
+/// Runs `change`, and restores the dumpable flag. A change of user clears it for all who share the address space.
+pub(super) fn staying_dumpable<T>(change: impl FnOnce() -> T) -> T {
+    let before = dumpable_behavior();
+    let result = change();
+    // This fails only for a value that the kernel has set, which a change of user leaves as it is.
+    let _ = before.and_then(set_dumpable_behavior);
+    result
+}
+
+/// Runs `work` on this thread with the effective user `uid`.
+pub(super) fn acting_as(uid: u32, work: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    let (own, on_parent_death) = (rustix::process::geteuid(), rustix::process::parent_process_death_signal()?);
+    staying_dumpable(|| {
+        thread::set_thread_res_uid(None, Uid::from_raw(uid), None)?;
+        let result = work();
+        thread::set_thread_res_uid(None, own, None)?;
+        rustix::process::set_parent_process_death_signal(on_parent_death)?;
+        result
+    })
+}

@@ -1,0 +1,97 @@
+//! Works as root on a directory tree that another user can change.
+//!
+//! That user could replace any entry with a link to a file of root. So each entry is opened relative to its directory,
+//! and no link is followed.
+
+use std::ffi::OsStr;
+use std::fs::{self, File, Metadata};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{MetadataExt, fchown, lchown, symlink};
+use std::path::Path;
+
+use peer_keeper::os::Credentials;
+use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
+use rustix::io::Errno;
+
+enum Entry<'a> {
+    /// A regular file or a directory.
+    Open(&'a File, &'a Metadata),
+    Link {
+        target: &'a OsStr,
+        owner: u32,
+    },
+}
+
+type Visit<'a> = dyn FnMut(&Path, Entry<'_>) -> io::Result<()> + 'a;
+
+/// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets for it. Skips
+/// sockets, pipes and devices.
+fn walk(parent: BorrowedFd<'_>, name: &OsStr, path: &Path, visit: &mut Visit<'_>) -> io::Result<()> {
+    let found = match rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW) {
+        Err(Errno::NOENT) => return Ok(()),
+        found => found?,
+    };
+    match FileType::from_raw_mode(found.st_mode) {
+        FileType::Directory | FileType::RegularFile => {}
+        FileType::Symlink => {
+            let target = rustix::fs::readlinkat(parent, name, Vec::new())?;
+            return visit(path, Entry::Link { target: OsStr::from_bytes(target.as_bytes()), owner: found.st_uid });
+        }
+        _ => return Ok(()),
+    }
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
+    let metadata = file.metadata()?;
+    visit(path, Entry::Open(&file, &metadata))?;
+    if metadata.is_dir() {
+        for entry in Dir::read_from(&file)? {
+            let entry = entry?;
+            let name = OsStr::from_bytes(entry.file_name().to_bytes());
+            if name != "." && name != ".." {
+                walk(file.as_fd(), name, &path.join(name), visit)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Gives a directory and its files to `user`. A file with several names keeps its owner, because one of the names may
+/// be elsewhere.
+pub(crate) fn hand_over(directory: &Path, user: &Credentials) -> io::Result<()> {
+    walk(CWD, directory.as_os_str(), directory, &mut |_, entry| match entry {
+        Entry::Open(file, found) if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) => {
+            fchown(file, Some(user.uid), Some(user.gid))
+        }
+        _ => Ok(()),
+    })
+}
+
+/// Moves a directory, also to another file system.
+pub(crate) fn relocate(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            copy(from, to).and_then(|()| fs::remove_dir_all(from))
+        }
+        renamed => renamed,
+    }
+}
+
+/// The copy belongs to this user, and others cannot enter it. Links keep their owner, which shows who has made them.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let plain = |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);
+    walk(CWD, from.as_os_str(), to, &mut |path, entry| match entry {
+        Entry::Link { target, owner } => symlink(target, path).and_then(|()| lchown(path, Some(owner), None)),
+        Entry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
+        Entry::Open(_, found) if found.is_dir() => {
+            fs::create_dir(path).and_then(|()| fs::set_permissions(path, plain(found)))
+        }
+        Entry::Open(mut file, found) => {
+            let mut copy = File::create_new(path)?;
+            io::copy(&mut file, &mut copy)?;
+            copy.set_modified(found.modified()?)?;
+            copy.set_permissions(plain(found))
+        }
+    })
+}

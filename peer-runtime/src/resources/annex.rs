@@ -1,0 +1,129 @@
+//! The *annex* of a scope: a second directory, in the system's temporary directory.
+//!
+//! Its path is short, and other users can pass through it, while the scope's directory is often below a closed home
+//! directory. It holds the directories of `own_tmp`, and those of the peers that run as another user. It is never kept.
+
+use std::collections::HashMap;
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use peer_base::util::mutex::Mutex;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+use rustix::fs::Access;
+use rustix::process::geteuid;
+
+use super::priv_dir_name::DIRECTORY;
+use crate::os::{directory, foreign_tree, secure_dir};
+
+const PREFIX: &str = "peer-tmp-";
+/// The length in bytes above which `TMPDIR` is passed over, to leave room for sockets.
+const LONGEST_BASE: usize = 48;
+/// Others can pass through the annex, but can neither list nor change it.
+const MODE: u32 = 0o711;
+
+#[derive(Debug, Default)]
+pub(crate) struct Annex {
+    path: OnceLock<PathBuf>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The number of directories in the annex. It is created with the first one.
+    entries: usize,
+    /// The directories of peers in the annex, by their usual place.
+    moved: HashMap<PathBuf, PathBuf>,
+    has_ended: bool,
+}
+
+impl Annex {
+    /// Returns the path without creating the directory.
+    pub(crate) fn plan(&self) -> &Path {
+        self.path.get_or_init(|| base().join(format!("{PREFIX}{:012x}", UnwrapErr(SysRng).random::<u64>() >> 16)))
+    }
+
+    /// Returns an unused path in the annex.
+    fn next(&self, state: &mut State) -> io::Result<PathBuf> {
+        if state.has_ended {
+            return Err(io::Error::other("the scope has ended"));
+        }
+        if state.entries == 0 {
+            secure_dir::create(self.plan())?;
+            fs::set_permissions(self.plan(), Permissions::from_mode(MODE))?;
+        }
+        state.entries += 1;
+        Ok(self.plan().join(format!("_{}", state.entries)))
+    }
+
+    pub(crate) fn make_tmp(&self) -> io::Result<PathBuf> {
+        let mut state = self.state.lock();
+        let path = self.next(&mut state)?;
+        secure_dir::create(&path).map(|()| path)
+    }
+
+    /// Moves the directory of a peer into the annex, and leaves a link at its `usual` place.
+    pub(crate) fn take_in(&self, usual: &Path) -> io::Result<()> {
+        let mut state = self.state.lock();
+        if state.moved.contains_key(usual) {
+            return Ok(());
+        }
+        let numbered = self.next(&mut state)?;
+        let name = usual.file_name().filter(|name| !name.as_encoded_bytes().starts_with(b"_"));
+        let named = name.map(|name| self.plan().join(name)).filter(|path| path.as_os_str().len() <= DIRECTORY);
+        let path = named.unwrap_or(numbered);
+        // In the annex, no parent keeps other users out.
+        fs::set_permissions(usual, Permissions::from_mode(secure_dir::MODE))?;
+        foreign_tree::relocate(usual, &path)?;
+        state.moved.insert(usual.to_owned(), path.clone());
+        symlink(path, usual)
+    }
+
+    /// Returns where the directory with this `usual` place is.
+    pub(super) fn locate(&self, usual: PathBuf) -> PathBuf {
+        self.state.lock().moved.get(&usual).cloned().unwrap_or(usual)
+    }
+
+    /// Removes the annex. With `keep`, the directories of peers first return to their usual places.
+    pub(super) fn end(&self, keep: bool) -> io::Result<()> {
+        let state = std::mem::replace(&mut *self.state.lock(), State { has_ended: true, ..State::default() });
+        let mut kept = Ok(());
+        for (usual, path) in state.moved.iter().filter(|(usual, path)| keep && usual.is_symlink() && path.exists()) {
+            let why = |error| io::Error::other(format!("cannot keep the directory `{}`: {error}", usual.display()));
+            kept = kept.and(fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual)).map_err(why));
+        }
+        if state.entries > 0 {
+            // This can fail while the peers of an exiting program still run. The keeper then removes the rest.
+            let _ = directory::remove(self.plan());
+        }
+        kept
+    }
+}
+
+/// Returns `TMPDIR` if it can hold an annex, and otherwise `/tmp`.
+fn base() -> PathBuf {
+    let is_open = |path: &Path| path.metadata().is_ok_and(|found| found.mode() & 0o001 != 0);
+    let fits = |path: &PathBuf| {
+        path.as_os_str().len() <= LONGEST_BASE
+            && rustix::fs::access(path, Access::WRITE_OK).is_ok()
+            // Only the peers of root can have another user.
+            && (!geteuid().is_root() || path.ancestors().all(is_open))
+    };
+    std::env::temp_dir().canonicalize().ok().filter(fits).unwrap_or_else(|| "/tmp".into())
+}
+
+pub(super) fn is_annex(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()))
+        && secure_dir::is_own(path)
+}
+
+/// Whether `path` is the link that stands for the directory of a peer with another user.
+pub fn is_moved_dir(path: &Path) -> bool {
+    path.read_link().is_ok_and(|target| target.parent().is_some_and(is_annex))
+        && path.symlink_metadata().is_ok_and(|link| link.uid() == geteuid().as_raw())
+        && path.parent().is_some_and(secure_dir::is_own)
+}

@@ -1,0 +1,30 @@
+//! The System V segments that the peers of a scope have created.
+
+use std::sync::Arc;
+
+use peer_base::util::mutex::Mutex;
+
+use crate::os::segments::{self, Segment};
+
+/// All clones share one list.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Segments(Arc<Mutex<Vec<Segment>>>);
+
+impl Segments {
+    pub(crate) fn add(&self, segment: Segment) {
+        self.0.lock().push(segment);
+    }
+
+    /// Moves the segments to `other`, and shares its list from now on.
+    pub(crate) fn merge_into(&mut self, other: &Self) {
+        let own = std::mem::take(&mut *self.0.lock());
+        other.0.lock().extend(own);
+        self.clone_from(other);
+    }
+
+    /// Removes the unattached segments. The keeper tries the others again when this process is gone.
+    pub(super) fn remove(&self) {
+        let own = std::mem::take(&mut *self.0.lock());
+        segments::remove_unattached(&own);
+    }
+}
