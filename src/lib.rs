@@ -141,6 +141,9 @@ pub use peer_runtime::UNLIMITED;
 #[cfg(unix)]
 #[doc(alias("tempdir"))]
 pub use peer_runtime::priv_dir;
+#[cfg(unix)]
+#[doc(alias("os:cmd"))]
+pub use peer_runtime::run;
 
 /// The items that generated code uses. Not public API: they change without notice.
 #[doc(hidden)]

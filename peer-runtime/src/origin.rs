@@ -72,6 +72,7 @@ mod stopped_files;
 mod stopping;
 mod surroundings;
 mod timeline;
+pub(crate) mod tool;
 
 pub use backtraces::attach;
 pub use boot::Start;

@@ -8,6 +8,7 @@ mod ends;
 mod http;
 mod options;
 mod ready;
+mod run;
 mod socket;
 mod spawn;
 mod talk;

@@ -87,6 +87,8 @@ pub enum ErrorKind {
         /// Whether the cause is a resource shortage or a time-out, so that a retry may succeed.
         is_infrastructure: bool,
     },
+    /// A tool that was run to its end did not exit with status 0.
+    ToolFailed(Reason),
     /// A message or a reply exceeds the limit of the connection.
     TooLarge,
     /// A value that could not be encoded or decoded.
@@ -354,7 +356,8 @@ impl Error {
         matches!(self.0.kind, ErrorKind::Barrier(_))
     }
 
-    /// If the operation failed because the node is down, returns why the node went down.
+    /// If the operation failed because the node is down, returns why the node went down. For `peer::run`, that is how
+    /// the tool ended.
     ///
     /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
@@ -362,7 +365,7 @@ impl Error {
             ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {
                 reason.as_ref()
             }
-            ErrorKind::Barrier(Break::Down(reason)) => Some(reason),
+            ErrorKind::Barrier(Break::Down(reason)) | ErrorKind::ToolFailed(reason) => Some(reason),
             _ => None,
         }
     }

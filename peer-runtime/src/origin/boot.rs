@@ -86,8 +86,8 @@ impl fmt::Debug for Start {
     }
 }
 
-/// A guard that kills the peer if the `Start` future is dropped before it completes.
-struct Unfinished(Option<Peer>);
+/// A guard that kills the peer if the future that holds it is dropped before it completes.
+pub(super) struct Unfinished(pub(super) Option<Peer>);
 
 impl Drop for Unfinished {
     fn drop(&mut self) {
