@@ -112,6 +112,9 @@ pub use peer_macros::{
 #[doc(alias("tc_status"))]
 pub use peer_harness::TestStatus;
 #[cfg(all(unix, feature = "test"))]
+#[doc(alias("nodes"))]
+pub use peer_harness::cluster;
+#[cfg(all(unix, feature = "test"))]
 #[doc(alias("ct:comment"))]
 pub use peer_harness::comment;
 #[cfg(feature = "test")]

@@ -14,6 +14,7 @@ extern crate support;
 mod barrier;
 mod boot;
 mod call;
+mod cluster;
 mod connection;
 mod console;
 mod eventually;

@@ -7,10 +7,12 @@
 //! tests that libtest runs itself, and `ending` cleans up at process exit.
 
 mod awaits;
+mod boots;
 #[cfg(feature = "harness")]
 mod bundle;
 #[cfg(feature = "harness")]
 mod cli;
+mod cluster;
 mod concurrent;
 mod declare;
 mod ending;
@@ -41,6 +43,7 @@ mod skip;
 mod stock;
 mod termination;
 
+pub use cluster::cluster;
 pub use declare::{Member, Rank, TestStatus};
 pub use scenario::{ScenarioResult, scenario};
 pub use skip::{comment, skip};

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use peer_node::api::ip;
 use peer_node::diag::error::Error;
-use peer_runtime::api::options::{Endpoint, NamedPorts};
+use peer_runtime::api::options::{Endpoint, NamedPorts, StartOptions};
 use peer_runtime::scope::{self, Scope};
 
 /// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
-/// `Member` as its argument.
+/// `Member` as its argument, and so does the closure of [`cluster`](crate::cluster()).
 ///
 /// Needs the feature `test`.
 ///
@@ -39,7 +39,7 @@ pub struct Member {
 
 impl Member {
     /// Creates the descriptions of `count` nodes, and leases their ports and addresses for the current scope.
-    pub(crate) fn plan(count: u32, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
+    pub(crate) fn plan(count: usize, ports: &[&str], scope: &Scope) -> Result<Vec<Self>, Error> {
         let lease = |name: &&str| Ok(((*name).to_owned(), scope::free_port()?));
         let of_one = |_| ports.iter().map(lease).collect::<Result<_, Error>>().map(NamedPorts);
         let endpoints = (0..count).map(|_| scope.network().reserve()).collect::<Result<_, _>>()?;
@@ -55,7 +55,7 @@ impl Member {
     /// [`Peer::port`](peer_runtime::Peer::port) returns the same port.
     ///
     /// # Panics
-    /// If `name` is not listed in the test's `ports` argument.
+    /// If `name` is not listed in the `ports` of the test or the cluster.
     #[track_caller]
     pub fn port(&self, name: &str) -> u16 {
         self.ports().get(name)
@@ -72,16 +72,23 @@ impl Member {
         (self.ip(), port).into()
     }
 
-    /// Returns all nodes of the test in rank order, including this node.
+    /// Returns all nodes of the test or the cluster in rank order, including this node.
     pub fn all(&self) -> impl Iterator<Item = Self> {
         (0..self.ports.len()).map(|rank| Self { rank, ..self.clone() })
     }
 
-    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+    /// Adds this node's ports to `options`, and its endpoint unless they choose one.
+    pub(crate) fn complete(&self, mut options: StartOptions) -> StartOptions {
+        options.ports.0.splice(..0, self.ports().0.iter().cloned());
+        options.network = options.network.or(self.endpoint().map(Some));
+        options
+    }
+
+    fn endpoint(&self) -> Option<Endpoint> {
         self.endpoints[self.rank]
     }
 
-    pub(crate) fn ports(&self) -> &NamedPorts {
+    fn ports(&self) -> &NamedPorts {
         &self.ports[self.rank]
     }
 }

@@ -33,6 +33,8 @@ pub(super) struct Records {
     attachments: Mutex<Vec<Attachment>>,
     panics: Panics,
     shared_directories: Mutex<Vec<PathBuf>>,
+    /// The names of the clusters that have begun to start.
+    clusters: Mutex<Vec<String>>,
 }
 
 impl Records {
@@ -43,11 +45,26 @@ impl Records {
             attachments: Mutex::default(),
             panics: Panics::new(),
             shared_directories: Mutex::default(),
+            clusters: Mutex::default(),
         }
     }
 }
 
 impl Scope {
+    /// Returns a name for the labels of a new cluster, which no label in this scope or its groups has yet.
+    pub fn name_cluster(&self) -> String {
+        let labels = self.0.names.all().into_iter().filter_map(|id| id.label);
+        let mut taken: Vec<_> = labels.filter_map(|label| Some(label.split_once('[')?.0.to_owned())).collect();
+        taken.extend(self.0.outer.iter().flat_map(|outer| outer.0.records.clusters.lock().clone()));
+        let (mut own, mut name, mut number) = (self.0.records.clusters.lock(), "cluster".to_owned(), 1);
+        while taken.contains(&name) || own.contains(&name) {
+            number += 1;
+            name = format!("cluster{number}");
+        }
+        own.push(name.clone());
+        name
+    }
+
     /// Every peer that was started in the scope, in its current state.
     pub fn peers(&self) -> Vec<Snapshot> {
         // Query the barriers only after releasing the lock on the peers. An arrival at a barrier locks the barriers

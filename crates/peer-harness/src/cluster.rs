@@ -1,0 +1,73 @@
+//! Starts a cluster without the attribute `#[peer_test]`.
+
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::diag::failure::Failure;
+use peer_runtime::api::options::StartOptions;
+use peer_runtime::scope::{self, Nodes};
+
+use crate::boots::{self, Boot, FirstError};
+use crate::declare::Member;
+
+const OPERATION: &str = "starting a cluster";
+
+/// Starts `count` linked peers that know each other's addresses, as `#[peer_test(nodes = ..)]` does. It works wherever
+/// `ct_peer!` does, such as in a helper or a plain test.
+///
+/// Needs the feature `test`.
+///
+/// Each member gets a [free port](peer_runtime::free_port) for each name in `ports`, and an address in the test's
+/// network if there is one. `options` is called at once for each [`Member`], in rank order. The members then boot
+/// concurrently when the future is polled, so each may wait for the others before it is ready.
+///
+/// Reports call the members `cluster[0]`, `cluster[1]` and so on, and those of a second cluster `cluster2[0]`. This
+/// function reserves no slots: the `weight` of a test does that.
+///
+/// # Errors
+/// If `options` fails, no member starts. Otherwise, the error is that of the first start that fails. The members that
+/// are still booting are then killed, and the others end with the scope.
+///
+/// ```no_run
+/// use peer::prelude::*;
+///
+/// async fn three_members() -> Result<Nodes, peer::Error> {
+///     peer::cluster(3, ["raft"], |member| {
+///         let seeds = member.all().map(|other| format!("--seed={}", other.addr(other.port("raft"))));
+///         let options = StartOptions::new().program("mydb").args(seeds).arg(format!("--id={}", member.rank()));
+///         Ok(options.own_dir(true).ready(Ready::Line("has a leader")))
+///     })
+///     .await
+/// }
+/// ```
+pub fn cluster<'a>(
+    count: usize,
+    ports: impl IntoIterator<Item = &'a str>,
+    mut options: impl FnMut(&Member) -> Result<StartOptions, Failure>,
+) -> impl Future<Output = Result<Nodes, Error>> + Send + 'static {
+    finish(plan(count, &Vec::from_iter(ports), &mut options))
+}
+
+fn plan(
+    count: usize,
+    ports: &[&str],
+    options: &mut dyn FnMut(&Member) -> Result<StartOptions, Failure>,
+) -> Result<Vec<Boot>, Error> {
+    let scope = scope::checked(OPERATION)?;
+    let name = scope.name_cluster();
+    let boot = |member: &Member| {
+        let label = format!("{name}[{}]", member.rank());
+        let mut options = member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
+        options.label = Some(label.into());
+        Ok(Boot::Pending(scope::ct_peer(&name, options)))
+    };
+    Member::plan(count, ports, &scope)?.iter().map(boot).collect()
+}
+
+async fn finish(boots: Result<Vec<Boot>, Error>) -> Result<Nodes, Error> {
+    boots::finish(boots?, FirstError::InTime).await.map(Nodes::new)
+}
+
+fn without_options(label: &str, failure: &Failure) -> Error {
+    let own = failure.error().downcast_ref().cloned();
+    own.unwrap_or_else(|| Error::new(ErrorKind::BadOption, OPERATION, failure.to_string()))
+        .note(&format!("in the options of `{label}`, at {}", failure.location()))
+}
