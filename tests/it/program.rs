@@ -6,6 +6,7 @@ mod command;
 mod directory;
 mod ends;
 mod http;
+mod links;
 mod options;
 mod ready;
 mod run;

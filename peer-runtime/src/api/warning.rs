@@ -93,7 +93,7 @@ pub enum Warning {
     /// - Its workload never called `acks.record`.
     /// - A file in the test's `priv_dir()` changed during the workload, and is in no peer's directory.
     Exploration,
-    /// A restart did not copy a changed file of the option `files`.
+    /// The option `files` left out a symbolic link, or a restart did not copy a changed file.
     Files,
     /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot build it with the
     /// features of the run.
@@ -124,7 +124,7 @@ impl Warning {
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             ClockNotRead(_) | ClockMissed { .. } | ClockNotFollowed { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
-            FileNotCopied { .. } => Self::Files,
+            FileNotCopied { .. } | LinkNotCopied { .. } => Self::Files,
             Outdated(_) => Self::Outdated,
         }
     }

@@ -73,6 +73,8 @@ pub enum Doubt {
     /// A node was restarted with a changed version of a file in its start option `files`. The new version was not
     /// copied, because that option never overwrites a file.
     FileNotCopied { node: String, path: PathBuf },
+    /// The start option `files` has left out a symbolic link.
+    LinkNotCopied { node: String, path: PathBuf },
     /// The program of a peer is older than its sources, as this text says.
     Outdated(String),
     /// A node did not stop when asked, and was killed with SIGKILL. `place` says where it hung.
@@ -211,6 +213,11 @@ impl fmt::Display for Doubt {
                 f,
                 "no page of {path:?} stayed dropped after a failed sync, because `{node}` called `fallocate` to shift \
                  the data of that file"
+            ),
+            Self::LinkNotCopied { node, path } => write!(
+                f,
+                "`{node}` started without the symbolic link {path:?}; the option `files` copies such a link only if \
+                 it also copies the target, and nothing else to the link's place"
             ),
             Self::FileNotCopied { node, path } => {
                 write!(

@@ -260,8 +260,14 @@ pub(super) async fn begin(
     if let Some(closed) = closed.filter(|_| !is_restart) {
         peer.console.note(&format!("{closed}, so the program cannot open the libraries or files beside it\n"));
     }
-    if let Some(own_files::Kept { note, outdated }) = kept {
-        peer.console.note(&note);
+    if let Some(own_files::Kept { note, left_out, outdated }) = kept {
+        note.inspect(|note| peer.console.note(note));
+        for path in left_out {
+            let doubt = Doubt::LinkNotCopied { node: id.name.to_string(), path };
+            // The report of a failed test may leave out warnings, but shows the console.
+            peer.console.note(&doubt.to_string());
+            peer.incidents().raise(doubt);
+        }
         if let Some(path) = outdated.filter(|_| is_restart) {
             peer.incidents().raise(Doubt::FileNotCopied { node: id.name.to_string(), path });
         }

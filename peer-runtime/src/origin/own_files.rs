@@ -14,7 +14,7 @@ use crate::api::options::StartOptions;
 use crate::diag::boot::BootFailure;
 use crate::process::host::HostConnection;
 use crate::resources::planted;
-use crate::util::files::{self, CopiedFile, Placed};
+use crate::util::files::{self, CopiedFile, Listing, Placed};
 
 /// Maximum number of files that a console note lists.
 const NAMED: usize = 5;
@@ -32,23 +32,28 @@ pub(super) struct Copied {
     paths: HashMap<PathBuf, Source>,
 }
 
-/// The source path of a copied file on this machine, and its modification time.
+/// The source path of a copied file on this machine, and its modification time. For a link, only its target.
 type Source = (PathBuf, Option<SystemTime>);
 
 fn source(file: &CopiedFile) -> Source {
+    if let Some(target) = &file.link {
+        return (target.clone(), None);
+    }
     (file.from.clone(), file.from.metadata().and_then(|found| found.modified()).ok())
 }
 
-/// Describes the files that were not copied, because the peer's directory keeps its own version of them.
+/// Describes the files that were not copied.
 pub(super) struct Kept {
-    /// The note to show on the console.
-    pub(super) note: String,
+    /// The note to show on the console, if the peer's directory keeps its own version of some files.
+    pub(super) note: Option<String>,
+    /// The symbolic links that cannot be copied.
+    pub(super) left_out: Vec<PathBuf>,
     /// The first file that the test has changed or added since the last copy, but that was not copied. The peer
     /// therefore lacks the version of that file that the test intended.
     pub(super) outdated: Option<PathBuf>,
 }
 
-pub(super) fn list(options: &StartOptions) -> Result<Vec<CopiedFile>, Error> {
+pub(super) fn list(options: &StartOptions) -> Result<Listing, Error> {
     files::list(&options.files).map_err(|error| invalid(options, &error))
 }
 
@@ -56,8 +61,8 @@ fn invalid(options: &StartOptions, error: &io::Error) -> Error {
     Error::option("files", format!("{:?}", options.files), error)
 }
 
-/// Copies the files, unless an earlier start with the same options has already copied them. Returns a note if some
-/// files were skipped because the directory keeps its own version. Runs on the I/O thread.
+/// Copies the files, unless an earlier start with the same options has already copied them. Returns what was
+/// skipped. Runs on the I/O thread.
 pub(super) async fn copy(
     options: &Arc<StartOptions>,
     copied: &Mutex<Copied>,
@@ -66,7 +71,7 @@ pub(super) async fn copy(
 ) -> Result<Option<Kept>, Error> {
     let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
     let is_first = copied.lock().options.strong_count() == 0;
-    let files = {
+    let (files, left_out) = {
         let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
         if !copied.host.ptr_eq(&host) {
             *copied = Copied { host, ..Copied::default() };
@@ -75,7 +80,8 @@ pub(super) async fn copy(
             return Ok(None);
         }
         let only_new = |file: CopiedFile| CopiedFile { adds: !copied.paths.contains_key(&file.to), ..file };
-        list(options)?.into_iter().map(only_new).collect::<Arc<[_]>>()
+        let Listing { files, left_out } = list(options)?;
+        (files.into_iter().map(only_new).collect::<Arc<[_]>>(), left_out)
     };
     let placed = match host {
         Some(host) => {
@@ -104,7 +110,7 @@ pub(super) async fn copy(
             outdated.get_or_insert_with(|| file.to.clone());
         }
     }
-    Ok(note(&files, &placed).map(|note| Kept { note, outdated }))
+    Ok(Some(Kept { note: note(&files, &placed), left_out, outdated }))
 }
 
 fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {

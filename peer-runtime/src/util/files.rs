@@ -4,10 +4,13 @@ use std::collections::HashSet;
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::ffi::OsStringExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+
+mod links;
 
 /// A file from the directory of a node on another host.
 #[derive(Debug, Serialize, Deserialize)]
@@ -31,38 +34,66 @@ pub(crate) struct CopiedFile {
     pub(crate) to: PathBuf,
     /// Whether to create the file if the peer's directory lacks it.
     pub(crate) adds: bool,
+    /// If the copy is a symbolic link, its target, which is relative and stays inside the peer's directory.
+    pub(crate) link: Option<PathBuf>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Listing {
+    pub(crate) files: Vec<CopiedFile>,
+    /// The symbolic links that cannot be copied.
+    pub(crate) left_out: Vec<PathBuf>,
 }
 
 /// Lists the files in `paths`, and recurses into directories. The error names the path that cannot be read.
-pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Vec<CopiedFile>> {
-    let mut files = Vec::new();
+pub(crate) fn list(paths: &[PathBuf]) -> io::Result<Listing> {
+    let (mut files, mut links) = (Vec::new(), Vec::new());
     for path in paths {
-        add(path, Path::new(path.file_name().unwrap_or_default()), &mut files)
+        add(path, Path::new(path.file_name().unwrap_or_default()), &mut files, &mut links)
             .map_err(|error| with_path(path, &error))?;
     }
+    let left_out = if links.is_empty() { Vec::new() } else { add_links(links, paths, &mut files) };
     // If two files have the same destination path, keep the later one.
     let mut seen = HashSet::new();
     files.reverse();
     files.retain(|file| seen.insert(file.to.clone()));
     files.reverse();
-    Ok(files)
+    Ok(Listing { files, left_out })
 }
 
-fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>) -> io::Result<()> {
+/// Adds the links that can lead to the copy of their target, and returns the others.
+fn add_links(links: Vec<CopiedFile>, paths: &[PathBuf], files: &mut Vec<CopiedFile>) -> Vec<PathBuf> {
+    // Directories with the same name are merged. A link in one of them must not replace anything of another one.
+    let places = files.iter().map(|file| &*file.to).chain(links.iter().filter_map(|link| link.to.parent()));
+    let taken: HashSet<_> = places.flat_map(Path::ancestors).map(Path::to_owned).collect();
+    let mut left_out = Vec::new();
+    for file in links {
+        match links::target_of_copy(&file.from, &file.to, paths).filter(|_| !taken.contains(&file.to)) {
+            None => left_out.push(file.from),
+            link => files.push(CopiedFile { link, ..file }),
+        }
+    }
+    left_out
+}
+
+fn add(from: &Path, to: &Path, files: &mut Vec<CopiedFile>, links: &mut Vec<CopiedFile>) -> io::Result<()> {
     let found = fs::metadata(from)?;
     if !found.is_dir() && !found.is_file() {
         let what = format!("`{}` is neither a file nor a directory", from.display());
         return Err(io::Error::new(io::ErrorKind::InvalidInput, what));
     }
     if found.is_file() {
-        files.push(CopiedFile { from: from.to_owned(), to: to.to_owned(), adds: true });
+        files.push(CopiedFile { from: from.to_owned(), to: to.to_owned(), adds: true, link: None });
         return Ok(());
     }
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        // Skip symbolic links to directories, which could form a cycle.
-        if !entry.file_type()?.is_symlink() || entry.path().is_file() {
-            add(&entry.path(), &to.join(entry.file_name()), files)?;
+        let (from, to) = (entry.path(), to.join(entry.file_name()));
+        // A link to a file becomes a file. Other links are not followed: they could form a cycle.
+        if entry.file_type()?.is_symlink() && !from.is_file() {
+            links.push(CopiedFile { from, to, adds: true, link: None });
+        } else {
+            add(&from, &to, files, links)?;
         }
     }
     Ok(())
@@ -105,7 +136,11 @@ pub(crate) fn copy_directories(paths: &[PathBuf], directory: &Path) -> io::Resul
 
 /// Copies the files into `directory`, and overwrites none.
 pub(crate) fn copy(files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
-    let copy = |CopiedFile { from, to, adds }: &CopiedFile| {
+    let copy = |CopiedFile { from, to, adds, link }: &CopiedFile| {
+        if let Some(target) = link {
+            let modes = adds.then_some(Modes { file: 0o777, directories: 0o777 });
+            return place_link(&mut target.as_os_str().as_encoded_bytes(), &directory.join(to), modes);
+        }
         let mut file = File::open(from)?;
         let modes = Modes { file: file.metadata()?.mode(), directories: 0o777 };
         place(&mut file, &directory.join(to), adds.then_some(modes))
@@ -141,6 +176,23 @@ pub(crate) fn place(content: &mut impl Read, path: &Path, new: Option<Modes>) ->
     written.map(|()| Placed::Equal).inspect_err(|_| drop(fs::remove_file(path)))
 }
 
+/// Like [`place`], for a symbolic link whose target is `content`.
+pub(crate) fn place_link(content: &mut impl Read, path: &Path, new: Option<Modes>) -> io::Result<Placed> {
+    let mut target = Vec::new();
+    content.read_to_end(&mut target)?;
+    let target = PathBuf::from(OsString::from_vec(target));
+    match fs::read_link(path).map_err(|error| (error.kind(), error)) {
+        Ok(found) if found == target => Ok(Placed::Equal),
+        Ok(_) | Err((ErrorKind::InvalidInput | ErrorKind::NotADirectory, _)) => Ok(Placed::Different),
+        Err((ErrorKind::NotFound, _)) => {
+            let Some((modes, parent)) = new.zip(path.parent()) else { return Ok(Placed::Missing) };
+            DirBuilder::new().recursive(true).mode(modes.directories).create(parent)?;
+            symlink(target, path).map(|()| Placed::Equal)
+        }
+        Err((_, error)) => Err(error),
+    }
+}
+
 fn is_equal(content: &mut dyn Read, path: &Path) -> io::Result<bool> {
     let (mut one, mut other) = (BufReader::new(content), BufReader::new(File::open(path)?));
     loop {
@@ -170,8 +222,9 @@ mod tests {
         fs::create_dir_all(path("data/below")).unwrap();
         fs::write(path("data/rows"), "1").unwrap();
         fs::write(path("data/below/index"), "2").unwrap();
-        std::os::unix::fs::symlink(&folder, path("data/loop")).unwrap();
-        let mut files = list(&[path("data"), path("data/rows")]).unwrap();
+        symlink(&folder, path("data/loop")).unwrap();
+        let Listing { mut files, left_out } = list(&[path("data"), path("data/rows")]).unwrap();
+        assert_eq!(left_out, [path("data/loop")]);
         files.sort();
         let to: Vec<_> = files.iter().map(|file| file.to.to_str().unwrap()).collect();
         assert_eq!(to, ["data/below/index", "data/rows", "rows"]);

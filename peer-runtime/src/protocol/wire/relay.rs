@@ -72,6 +72,8 @@ pub(crate) enum ToRelay {
         path: OsString,
         /// The permissions of the new file, or `None` to only compare the content with the existing file.
         mode: Option<u32>,
+        /// Whether the file is a symbolic link, whose target is the content.
+        is_link: bool,
     },
     /// Asks for the files in the directory of a node. Answered with `Fetched`.
     Fetch {

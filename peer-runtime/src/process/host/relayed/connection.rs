@@ -177,14 +177,17 @@ impl HostConnection {
 
     async fn try_copy_files(&self, files: &[CopiedFile], directory: &Path) -> io::Result<Vec<Placed>> {
         let mut transfer = self.files.begin(&self.trunk);
-        for CopiedFile { from, to, adds } in files {
-            let path = from.clone();
+        for CopiedFile { from, to, adds, link } in files {
+            let (path, target) = (from.clone(), link.clone());
             // Read the file off the I/O thread, because it may be large.
-            let read = tokio::task::spawn_blocking(move || Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)));
+            let read = tokio::task::spawn_blocking(move || match target {
+                Some(target) => Ok((0o777, target.into_os_string().into_encoded_bytes())),
+                None => Ok((fs::metadata(&path)?.mode(), fs::read(&path)?)),
+            });
             let read = read.await.map_err(io::Error::other).and_then(|read: io::Result<_>| read);
             let (mode, content) = read.map_err(|error| files::with_path(from, &error))?;
             let number = self.next.fetch_add(1, Ordering::Relaxed);
-            transfer.add(number, directory.join(to), adds.then_some(mode), &content).await?;
+            transfer.add(number, directory.join(to), adds.then_some(mode), link.is_some(), &content).await?;
         }
         transfer.finish().await
     }

@@ -46,12 +46,19 @@ pub(super) struct Transfer<'a> {
 
 impl Transfer<'_> {
     /// Sends a file to the path `to` on the host. `number` is an unused id for the file. If `mode` is `None`, the relay
-    /// only compares the content with the existing file, and writes nothing.
-    pub(super) async fn add(&mut self, number: u64, to: PathBuf, mode: Option<u32>, content: &[u8]) -> io::Result<()> {
+    /// only compares the content with the existing file, and writes nothing. The content of a link is its target.
+    pub(super) async fn add(
+        &mut self,
+        number: u64,
+        to: PathBuf,
+        mode: Option<u32>,
+        is_link: bool,
+        content: &[u8],
+    ) -> io::Result<()> {
         let (sender, answer) = oneshot::channel();
         self.files.0.lock().insert(number, sender);
         self.answers.push(answer);
-        self.trunk.control(ToRelay::File { number, path: to.into(), mode });
+        self.trunk.control(ToRelay::File { number, path: to.into(), mode, is_link });
         let pipe = PipeId { process: number, pipe: Pipe::Input };
         if self.trunk.send_bytes(pipe, content, &self.window).await { Ok(()) } else { Err(lost()) }
     }

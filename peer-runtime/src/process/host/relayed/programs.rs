@@ -58,7 +58,7 @@ impl Programs {
                 let (bytes, has_own_loader) = read.await.map_err(io::Error::other)??;
                 let name = request.program.file_name().unwrap_or_default();
                 let path = Path::new(&relay.programs).join(number.to_string()).join(name);
-                transfer.add(number, path.clone(), Some(0o700), &bytes).await?;
+                transfer.add(number, path.clone(), Some(0o700), false, &bytes).await?;
                 transfer.finish().await?;
                 let copied = CopiedProgram { path, has_own_loader };
                 all.insert(version, copied.clone());

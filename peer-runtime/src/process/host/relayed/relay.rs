@@ -131,10 +131,10 @@ impl Relay {
         match message {
             // Ignore the error if the host has no such directory.
             ToRelay::Enter(directory) => drop(std::env::set_current_dir(directory)),
-            ToRelay::File { number, path, mode } => {
+            ToRelay::File { number, path, mode, is_link } => {
                 let content = self.trunk.arriving(PipeId { process: number, pipe: Pipe::Input });
                 // Sending fails if the writer thread is not running. The origin then times out.
-                let _ = self.files.send(NewFile { number, path: path.into(), mode, content });
+                let _ = self.files.send(NewFile { number, path: path.into(), mode, is_link, content });
             }
             ToRelay::Clear { directory, keeps } => {
                 let removed = self.directory.lock().as_mut().and_then(|own| own.clear(directory, keeps));
