@@ -348,6 +348,7 @@ pub(super) async fn relay_console(
         && let Read::Bytes(bytes) = reader.read_now(&mut buffer)
     {
         print(&peer, source, &joiner.push(&buffer[..bytes]));
+        seen(&buffer[..bytes]);
         drained += buffer.len();
     }
     peer.console.print(source, joiner.rest());

@@ -118,6 +118,7 @@ impl Control {
             // Ignore the error: a reader task that panicked has nothing more to read.
             let _ = reader.await;
         }
+        self.complete_boot(&mut machine, &mut inbox, &ending);
         ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
         peer.console.finish();
         self.add_announcement(&mut ending);
@@ -146,6 +147,29 @@ impl Control {
         if let Some(stop) = stop.filter(|_| matches!(reason, Reason::Stopped | Reason::ScopeEnded)) {
             // The send fails if the `Stop` future was dropped.
             let _ = stop.send(());
+        }
+    }
+
+    /// Reports the start of a process that met its `ready` condition just before it exited by itself.
+    fn complete_boot(
+        &mut self,
+        machine: &mut StateMachine,
+        inbox: &mut mpsc::UnboundedReceiver<ConnectionEvent>,
+        ending: &Ending,
+    ) {
+        let Ending { exit, requests, .. } = ending;
+        let is_own_exit =
+            matches!(exit, Reason::Exited(_) | Reason::Killed(_)) && !requests.kill && requests.stop.is_none();
+        if !is_own_exit || self.peer.identity.options.ready.is_none() || self.peer.life.state() != PeerState::Booting {
+            return;
+        }
+        while let Ok(event) = inbox.try_recv() {
+            if let Some(event) = self.translate(event, &mut Waits::default()) {
+                machine.handle(event);
+            }
+        }
+        if machine.has_booted() {
+            self.started();
         }
     }
 

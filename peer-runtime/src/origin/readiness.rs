@@ -44,6 +44,7 @@ mod tests;
 use attempts::Attempts;
 use findings::{Findings, Running};
 use line::Search;
+use schedule::PATIENCE;
 use status::{Miss, ReadyStatus};
 
 #[derive(Debug)]
@@ -152,7 +153,13 @@ impl Readiness {
             let due = Deadline::at(next.and_then(|(due, _)| self.begun().checked_add(due)));
             tokio::select! {
                 biased;
-                () = io_thread::is_set(&mut ending) => break,
+                () = io_thread::is_set(&mut ending) => {
+                    // After a failure, a file or an answer may be left over, or come from another server.
+                    if !self.is_concluded() && context.peer.process.exit_status().is_some_and(|it| it.success()) {
+                        io_thread::within(Deadline::after(PATIENCE), self.look_after_exit(&mut open, &context)).await;
+                    }
+                    break;
+                }
                 Some((number, look)) = io_thread::next(&mut open) => {
                     if let Some(Some(event)) = self.record(|findings| self.finish(findings, number, look, &context)) {
                         context.report(event);
@@ -170,6 +177,27 @@ impl Readiness {
         self.findings.lock().schedule.cancel_all();
         // Wait until the processes of the cancelled probes are gone.
         while io_thread::next(&mut open).await.is_some() {}
+    }
+
+    /// Lets the open attempts finish, and then makes a last one if the condition can outlast the program.
+    async fn look_after_exit(self: &Arc<Self>, open: &mut Pending<(u64, ReadyStatus)>, context: &ConnectionContext) {
+        use ReadyCondition::{Check, File, Probe};
+        let mut last = None;
+        loop {
+            match io_thread::next(open).await {
+                Some((_, ReadyStatus::Ready)) => break,
+                Some((_, ReadyStatus::Unclear(doubt))) => {
+                    context.peer.incidents().raise(doubt);
+                    break;
+                }
+                Some(_) => {}
+                None if last.is_none() && matches!(self.attempts.condition, File(_) | Probe(_) | Check(_)) => {
+                    last = Some(self.begin(u64::MAX, open));
+                }
+                None => return,
+            }
+        }
+        context.report(ConnectionEvent::Ready);
     }
 
     /// Adds an attempt to `open`, and returns its handle.

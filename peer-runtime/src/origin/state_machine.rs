@@ -144,6 +144,11 @@ impl StateMachine {
 
     pub(super) fn handle(&mut self, event: Event) -> Vec<Action> {
         match (event, &self.phase) {
+            // The signs of an exit can overtake a report that came before them.
+            (Event::Booted, Phase::Disconnected { .. } | Phase::Ended) => {
+                self.rules.boot_reports = self.rules.boot_reports.saturating_sub(1);
+                Vec::new()
+            }
             (_, Phase::Ended) => Vec::new(),
             (Event::Exited(exit), _) => self.exited(exit),
             (Event::Waited { is_suspended, is_ending }, _) => self.waited(is_suspended, is_ending),
@@ -174,6 +179,11 @@ impl StateMachine {
             // Ignore all other events: the process is already exiting, and the cause of its exit can no longer change.
             _ => Vec::new(),
         }
+    }
+
+    /// Whether all reports of the boot have arrived, even if the last one came too late for [`Action::ReportStart`].
+    pub(super) fn has_booted(&self) -> bool {
+        self.rules.boot_reports == 0
     }
 
     fn enqueue(&mut self, request: Request) -> Vec<Action> {

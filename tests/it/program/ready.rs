@@ -301,6 +301,25 @@ async fn a_program_that_exits_before_it_is_ready_is_reported_at_once() {
     says(&error, &[&Reason::Exited(0).to_string(), "stay in the foreground"]);
 }
 
+#[peer_test(strict)]
+async fn a_program_that_is_ready_just_before_its_exit_has_started() -> peer::Result {
+    let file = priv_dir()?.join("done");
+    let checked = file.clone();
+    let kinds = [
+        (Ready::Line("finished"), 0),
+        (Ready::Line("finished"), 3),
+        (Ready::File(&file), 0),
+        (Ready::Probe(("test", ["-f", text(&file)])), 0),
+        (Ready::Check(move || std::future::ready(checked.exists())), 0),
+    ];
+    for (ready, status) in kinds.iter().cycle().take(50) {
+        let options = shell(r#": >"$1"; printf finished; exit $2"#, [text(&file), &status.to_string()]);
+        assert_eq!(ct_peer!(options.ready(ready.clone())).await?.gone().await, Reason::Exited(*status));
+        std::fs::remove_file(&file)?;
+    }
+    Ok(())
+}
+
 #[peer_test]
 async fn a_notice_is_sent_only_on_request() -> peer::Result {
     let options = shell("exit 3", []).ready(Ready::Line("Ready")).wait_boot(WaitBoot::No);

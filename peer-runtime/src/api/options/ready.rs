@@ -22,6 +22,9 @@ pub(crate) use url::{Request, Server, Url};
 /// waits for the condition again. `Tcp`, `Unix` and `Http` open a connection, so use [`Line`](Self::Line) for a server
 /// that accepts only one.
 ///
+/// A program that meets the condition just before it exits has started. Its last output always counts. After exit
+/// status 0, open attempts may finish, and `File`, `Probe` and `Check` are tried once more, within 5 s in all.
+///
 /// A slow request or probe counts if it succeeds within that time. If one has no result after 5 s, another begins
 /// beside it, and further ones follow at growing intervals. The calls of a [`Check`](Self::Check) do not overlap.
 ///
