@@ -5,6 +5,7 @@ mod cli;
 mod command;
 mod directory;
 mod ends;
+mod factor;
 mod http;
 mod links;
 mod options;

@@ -228,6 +228,9 @@ impl fmt::Display for Doubt {
             }
             Self::Killed { node, why, place } => {
                 write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
+                if matches!(why, Escalation::Overdue(_)) {
+                    f.write_str(" (PEER_TIMETRAP_FACTOR multiplies this limit)")?;
+                }
                 place.iter().try_for_each(|place| write!(f, "; it hung: {place}"))
             }
             Self::NotInspected { node, why } => write!(f, "`peer` could not check whether `{node}` was crashing: {why}"),

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
+use peer_base::util::setting;
 use peer_base::util::timeouts::BOOT;
 use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
@@ -24,10 +25,10 @@ pub(super) enum BootWaiter {
 
 impl BootWaiter {
     pub(super) fn timeout(&self) -> Duration {
-        match self {
+        setting::extended(match self {
             Self::Start { timeout, .. } => *timeout,
             Self::Notify(_) => BOOT,
-        }
+        })
     }
 
     pub(super) fn succeed(self, peer: &Incarnation) {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
 use peer_base::util::timeouts::HALT;
 
 use super::kind::PeerKind;
@@ -66,10 +67,10 @@ impl Identity {
 
     /// How long a stop may take before the process is killed.
     pub(crate) fn grace(&self) -> Duration {
-        match self.options.shutdown {
+        setting::extended(match self.options.shutdown {
             Shutdown::Close => EXIT_AFTER_CLOSE,
             Shutdown::Halt => HALT,
             Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) => within,
-        }
+        })
     }
 }

@@ -49,6 +49,11 @@ pub fn scaled(limit: Duration) -> Result<Duration, String> {
     Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
 }
 
+/// Like [`scaled`], for the limit of a boot or a stop. A factor below 1 must not make a healthy peer miss that.
+pub fn extended(limit: Duration) -> Duration {
+    scaled(limit).unwrap_or(limit).max(limit)
+}
+
 /// Parses a variable. The error is a sentence that names the variable.
 pub fn variable<T>(name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, String> {
     let Some(text) = text(name) else { return Ok(None) };

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use peer_base::util::io_thread;
+use peer_base::util::setting;
 use peer_base::util::timeouts::{BOOT, Deadline, HALT, display};
 use peer_node::diag::error::{Error, ErrorKind};
 use tokio::sync::mpsc;
@@ -113,12 +114,13 @@ impl BootNotices {
         WaitBoot::Notify(BootNotify { tag: tag.into(), sender: self.sender.clone() })
     }
 
-    /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s.
+    /// Waits up to 20 s for the next notice. This is longer than the default boot time-out of 15 s. A
+    /// `PEER_TIMETRAP_FACTOR` above 1 multiplies both.
     ///
     /// # Errors
     /// `is_timeout` if no notice arrives in time.
     pub async fn recv(&mut self) -> Result<BootNotice, Error> {
-        self.recv_within(BOOT + HALT).await
+        self.recv_within(setting::extended(BOOT + HALT)).await
     }
 
     /// Waits for the next notice, at most `timeout`, which can be [`UNLIMITED`](crate::UNLIMITED).

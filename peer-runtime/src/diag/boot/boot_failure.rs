@@ -11,6 +11,8 @@ use super::host_failure::HostFailure;
 use super::spawn_problem::SpawnProblem;
 use crate::diag::explanation::{Explanation, explained};
 
+const SLOW: &str = "on a slow machine, PEER_TIMETRAP_FACTOR=4 multiplies this time limit";
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum BootFailure {
     Spawn(SpawnProblem),
@@ -59,7 +61,10 @@ impl BootFailure {
     pub(crate) fn into_error(self) -> Error {
         let kind =
             ErrorKind::BootFailed { reason: self.reason().cloned(), is_infrastructure: self.is_infrastructure() };
-        self.hint().into_iter().fold(Error::new(kind, Operation::Start, self.to_string()), Error::hint)
+        let may_be_slow = self.reason() == Some(&Reason::BootTimeout) && self.is_infrastructure();
+        let hints = self.hint().into_iter().chain(may_be_slow.then(|| SLOW.to_owned()));
+        let hint = hints.reduce(|first, second| format!("{first}\n  {second}"));
+        hint.into_iter().fold(Error::new(kind, Operation::Start, self.to_string()), Error::hint)
     }
 
     fn reason(&self) -> Option<&Reason> {

@@ -12,6 +12,7 @@ use std::{fmt, fs, io};
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
 use peer_base::util::timeouts::{BOOT, Deadline, UNLIMITED};
 use peer_node::diag::error::Error;
 
@@ -171,11 +172,11 @@ impl Attempts {
     }
 
     fn boot_limit(&self) -> Duration {
-        match self.options.wait_boot {
+        setting::extended(match self.options.wait_boot {
             WaitBoot::For(limit) => limit,
             WaitBoot::Notify(_) => BOOT,
             WaitBoot::No => UNLIMITED,
-        }
+        })
     }
 
     /// Describes an attempt that is still open.
