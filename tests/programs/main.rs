@@ -13,6 +13,7 @@ mod pages;
 mod postgres;
 mod redis;
 mod releases;
+mod sbin;
 mod schema;
 mod tools;
 mod users;

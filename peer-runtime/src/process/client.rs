@@ -17,6 +17,7 @@ mod memory;
 #[cfg(any(hosts, feature = "erlang"))]
 mod replace;
 mod request;
+mod sbin;
 mod tracing;
 
 pub use handle::Process;
@@ -71,7 +72,8 @@ pub(crate) async fn spawn_guard(request: SpawnRequest) -> io::Result<Spawned> {
     spawn_as(request, None, Role::Guard).await
 }
 
-async fn spawn_as(request: SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
+async fn spawn_as(mut request: SpawnRequest, name: Option<&str>, role: Role) -> io::Result<Spawned> {
+    request.program = sbin::find(&request).unwrap_or(request.program);
     request::again_while_busy(|| spawn_once(&request, name, role)).await
 }
 

@@ -126,7 +126,7 @@ fn not_found(option: &str, program: &str) -> String {
     let has_arguments =
         program.split_once(' ').is_some_and(|(first, rest)| rest.starts_with('-') || is_file(file_of(first)));
     let hint = match option {
-        _ if Path::new(program).is_file() => &format!("a name is searched only in `PATH`: write `./{program}`"),
+        _ if Path::new(program).is_file() => &format!("a name is not searched in this directory: write `./{program}`"),
         "program" if has_arguments => {
             "put the arguments into `args`: `program: \"redis-server\", args: [\"--port\", \"7000\"]`"
         }

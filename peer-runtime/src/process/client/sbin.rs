@@ -1,0 +1,20 @@
+//! Finds servers in the `sbin` directories, which the `PATH` of an ordinary user often lacks.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+use super::request::SpawnRequest;
+
+const DIRECTORIES: [&str; 4] = ["/usr/local/sbin", "/usr/sbin", "/sbin", "/opt/homebrew/sbin"];
+
+/// Returns the path of the program if it is a name that only an `sbin` directory has. The process needs the whole path
+/// as its first argument, because a server may look for its own executable.
+pub(super) fn find(request: &SpawnRequest) -> Option<PathBuf> {
+    let name = Some(&request.program).filter(|name| !name.as_os_str().as_encoded_bytes().contains(&b'/'))?;
+    // Where `sbin` is a link to `bin`, it would bring back all programs that a `PATH` leaves out on purpose.
+    let directories = DIRECTORIES.into_iter().map(Path::new).filter(|directory| !directory.is_symlink());
+    let found = directories.map(|directory| directory.join(name)).find(|file| file.is_file())?;
+    let path = request.variable("PATH", env::var_os("PATH")).unwrap_or_else(|| "/bin:/usr/bin".into());
+    let current = request.current_dir.as_deref().unwrap_or(Path::new("."));
+    env::split_paths(&path).all(|directory| !current.join(directory).join(name).is_file()).then_some(found)
+}
