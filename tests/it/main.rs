@@ -33,3 +33,4 @@ mod resources;
 mod scope;
 mod stop;
 mod stopped;
+mod variables;

@@ -71,6 +71,7 @@ async fn a_campaign_ends_with_its_time_and_other_tests_run_as_usual() {
     let tests = ["recovers", "fixed", "without_a_nemesis", "--format=json"];
     let ran = run(campaign("suite_network", "1ms", &folder).args(tests).env("PEER_SEED", "7")).passed();
     ran.says(&["`campaign::fixed`: PEER_CAMPAIGN runs this test only once, because it plays a fixed schedule"]);
+    assert!(!ran.stderr.contains("did not use"), "{}", ran.stderr);
     let events: Vec<Value> = ran.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let (_, summary) = summary(&folder).unwrap();
     assert!(events.iter().filter(|event| event["type"] == "campaign").eq([&summary]));

@@ -47,6 +47,15 @@ async fn under_nextest_other_tests_finish_and_a_hanging_test_is_named() {
 }
 
 #[peer_test(timetrap = "off")]
+async fn under_nextest_an_idle_variable_gets_one_line_in_a_run() {
+    let mut tests = nextest(&["hanging::passes"], &["suite_hanging", "suite_hanging_stock"]);
+    let ran = run(tests.envs([("PEER_CAMPAIN", "1h"), ("PEER_SHRINK", "1")])).passed();
+    for name in ["PEER_CAMPAIN", "PEER_SHRINK"] {
+        assert_eq!(lines_with(&ran.stderr, &[name]).len(), 1, "{}", ran.text());
+    }
+}
+
+#[peer_test(timetrap = "off")]
 async fn under_nextest_an_interrupted_campaign_leaves_its_summary() {
     for suite in ["suite_network", "suite_network_stock"] {
         support::campaigns::an_interrupt_leaves_the_summary(nextest(&["--run-ignored=all"], &[suite]));

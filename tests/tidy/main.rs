@@ -9,6 +9,7 @@ mod modules;
 mod package;
 mod procfs;
 mod source;
+mod variables;
 
 #[test]
 fn imports_follow_the_layers() {
@@ -43,6 +44,11 @@ fn the_book_has_every_page() {
 #[test]
 fn the_code_of_the_pages_is_tested() {
     book::code_without_a_test().none();
+}
+
+#[test]
+fn the_book_has_the_known_variables() {
+    variables::differences().none();
 }
 
 #[test]

@@ -13,3 +13,4 @@ pub mod threads;
 pub mod timeouts;
 mod tokio_context;
 pub mod truncate;
+pub mod variables;

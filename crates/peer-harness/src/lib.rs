@@ -42,6 +42,7 @@ mod single;
 mod skip;
 mod stock;
 mod termination;
+mod variables;
 
 pub use cluster::cluster;
 pub use declare::{Member, Rank, TestStatus};

@@ -6,7 +6,7 @@ use peer_node::protocol::registry;
 use peer_runtime::hook::{Harness, PEER_HARNESS};
 use peer_runtime::os::Start;
 
-use super::{declare, everywhere, fixture_host, plain_test};
+use super::{declare, everywhere, fixture_host, plain_test, variables};
 
 #[linkme::distributed_slice(PEER_HARNESS)]
 static HARNESS: Harness = Harness { before_main, before_main_of_origin, threads: plain_test::THREADS };
@@ -24,4 +24,5 @@ fn before_main() -> bool {
 fn before_main_of_origin(start: &Start, args: &[OsString]) {
     plain_test::follow_threads();
     fixture_host::serve_if_asked(start, args);
+    variables::check(args);
 }

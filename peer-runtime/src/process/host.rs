@@ -18,3 +18,6 @@ pub(crate) use none::{HostConnection, HostLease, connect, serve_if_asked, spawn_
 pub use relayed::leave_all;
 #[cfg(hosts)]
 pub(crate) use relayed::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
+
+/// Whether this build has the feature `hosts`.
+pub const IS_ENABLED: bool = cfg!(feature = "hosts");

@@ -9,19 +9,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
-/// The variables that are either on or off.
-const SWITCHES: &[&str] = &[
-    "PEER_BOOT_DEBUG",
-    "PEER_DUMP_CORES",
-    "PEER_FAIL_ON_SKIP",
-    "PEER_FULL_REPORT",
-    "PEER_GUIDE",
-    "PEER_KEEP_DIRS",
-    "PEER_NET_FILTER",
-    "PEER_OTP",
-    "PEER_STRICT",
-    "PEER_TRACE",
-];
+use crate::util::variables::{self, KNOWN};
 
 /// The trimmed value of a variable, unless it is unset or empty.
 pub fn text(name: &str) -> Option<String> {
@@ -38,8 +26,9 @@ pub fn file(name: &str, default: &str) -> Option<PathBuf> {
     Some(if path.is_dir() { path.join(default) } else { path })
 }
 
-/// Returns the seed that `PEER_SEED` sets.
+/// Returns the seed that `PEER_SEED` sets, which then counts as used.
 pub fn seed() -> Result<Option<u64>, String> {
+    variables::mark_used("PEER_SEED");
     variable("PEER_SEED", |text| number(text, 0..=u64::MAX))
 }
 
@@ -70,9 +59,9 @@ pub fn is_off(text: &str) -> bool {
     switch(text) == Ok(false)
 }
 
-/// Returns an error message for each variable in `SWITCHES` whose value means neither on nor off.
+/// Returns an error message for each switch whose value means neither on nor off.
 pub fn invalid_switches() -> impl Iterator<Item = String> {
-    SWITCHES.iter().filter_map(|name| variable(name, switch).err())
+    KNOWN.iter().filter(|known| known.is_switch).filter_map(|known| variable(known.name, switch).err())
 }
 
 pub fn switch(text: &str) -> Result<bool, String> {

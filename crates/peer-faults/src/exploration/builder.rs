@@ -5,7 +5,7 @@ use std::panic::Location;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::util::setting;
+use peer_base::util::{setting, variables};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::diag::caveat::Doubt;
@@ -23,7 +23,7 @@ use super::coverage::Coverage;
 use super::finding::{error, io_error, unused_state};
 use super::original::{Hidden, Original};
 use super::recording::{OPERATION, Session};
-use super::saved::SavedState;
+use super::saved::{self, SavedState};
 use super::search::{Search, Settings};
 use super::state::CrashState;
 
@@ -244,6 +244,9 @@ impl Exploration {
         let timeout = setting::scaled(check_timeout)?;
         let ordinal = test.count_exploration();
         let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
+        if replayed.is_some() {
+            variables::mark_used(saved::VARIABLE);
+        }
         Ok((Run { test, node, settings, timeout, ordinal }, replayed))
     }
 }

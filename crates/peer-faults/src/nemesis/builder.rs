@@ -7,7 +7,7 @@ use std::panic::Location;
 use std::pin::pin;
 use std::time::Duration;
 
-use peer_base::util::setting;
+use peer_base::util::{setting, variables};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
 use peer_runtime::api::look::Look;
@@ -328,6 +328,13 @@ impl<'a> Nemesis<'a> {
         let trial = Trial::for_nemesis(&scope).ok_or(
             "a test runs one nemesis only, so that its faults can be replayed; for more runs, set `repeat` on the test",
         )?;
+        variables::mark_used("PEER_CAMPAIGN");
+        variables::mark_used("PEER_NEMESIS");
+        // A replay may draw nothing, but the command that a report suggests for it has the seed.
+        variables::mark_used("PEER_SEED");
+        if trial.is_attempt {
+            variables::mark_used("PEER_SHRINK");
+        }
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }

@@ -137,7 +137,7 @@ const OTHER_FAILURES: usize = 5;
 /// Runs one attempt of a test. If the attempt fails, adds the fault schedule to the outcome.
 pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome {
     // The harness reports an invalid `PEER_SEED`.
-    let first = setting::seed().ok().flatten().filter(|_| round > 1);
+    let first = if round > 1 { setting::seed().ok().flatten() } else { None };
     let round_seed = first.map(|first| Drawing::of(first).of_round(first, round));
     Ran::new(attempting, Trial { round_seed, ..Trial::default() }, Voice::Loud).conclude(attempting)
 }

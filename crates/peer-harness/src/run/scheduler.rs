@@ -40,6 +40,9 @@ pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &Event
     let tests = plan.tests();
     let is_shuffled =
         options.shuffle || plan.any(&|Branch { group, .. }| group.shuffle && (options.seeded || group.seed.is_none()));
+    if is_shuffled {
+        peer_base::util::variables::mark_used("PEER_SEED");
+    }
     let seed = is_shuffled.then_some(options.seed);
     sink.send(Event::RunStarted { tests: tests.len(), seed, slots: options.slots });
     // Subscribe before the limiter does, so that the interrupt is reported before any of its consequences.

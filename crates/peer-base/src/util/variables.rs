@@ -1,0 +1,79 @@
+//! The table of the environment variables that users set, and the record of those that this process has used.
+
+use crate::util::mutex::Mutex;
+
+/// What a variable needs in order to have an effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// A feature of the crate `peer`.
+    Feature(&'static str),
+    /// Another variable.
+    Other(&'static str),
+    /// A test that does this. The code that does it calls [`mark_used`].
+    Test(&'static str),
+}
+
+#[derive(Debug)]
+pub struct Variable {
+    pub name: &'static str,
+    /// Whether it is either on or off.
+    pub is_switch: bool,
+    pub needs: &'static [Need],
+}
+
+const fn switch(name: &'static str, needs: &'static [Need]) -> Variable {
+    Variable { name, is_switch: true, needs }
+}
+
+const fn value(name: &'static str, needs: &'static [Need]) -> Variable {
+    Variable { name, is_switch: false, needs }
+}
+
+const FAULTS: Need = Need::Feature("faults");
+const HARNESS: Need = Need::Feature("harness");
+const SERVERS: Need = Need::Feature("servers");
+const NEMESIS: Need = Need::Test("runs a nemesis");
+
+pub const KNOWN: &[Variable] = &[
+    switch("PEER_BOOT_DEBUG", &[]),
+    value("PEER_BUILD_PORTABLE", &[]),
+    value("PEER_CAMPAIGN", &[FAULTS, NEMESIS]),
+    value("PEER_CRASH_STATE", &[FAULTS, Need::Test("reaches the exploration that saved the state")]),
+    value("PEER_DEBUG", &[]),
+    switch("PEER_DUMP_CORES", &[HARNESS]),
+    value("PEER_DUMP_DIR", &[HARNESS]),
+    switch("PEER_FAIL_ON_SKIP", &[]),
+    switch("PEER_FULL_REPORT", &[]),
+    switch("PEER_GUIDE", &[FAULTS, Need::Other("PEER_CAMPAIGN")]),
+    value("PEER_HOST_TIMEOUT", &[Need::Feature("hosts")]),
+    value("PEER_IP", &[]),
+    value("PEER_JOBS", &[]),
+    switch("PEER_KEEP_DIRS", &[]),
+    value("PEER_NEMESIS", &[FAULTS, NEMESIS]),
+    switch("PEER_NET_FILTER", &[FAULTS]),
+    switch("PEER_OTP", &[]),
+    value("PEER_PLACEMENT", &[]),
+    value("PEER_PLACEMENT_ARGS", &[Need::Other("PEER_PLACEMENT")]),
+    value("PEER_POSTGRES_BIN", &[SERVERS]),
+    value("PEER_POSTGRES_URL", &[SERVERS]),
+    value("PEER_REDIS_URL", &[SERVERS]),
+    value("PEER_SEED", &[Need::Test("is shuffled, or has random faults or clients")]),
+    value("PEER_SHRINK", &[FAULTS, Need::Test("has `#[peer_test]` and runs a nemesis")]),
+    switch("PEER_STRICT", &[]),
+    value("PEER_TIMETRAP_FACTOR", &[]),
+    switch("PEER_TRACE", &[]),
+];
+
+static USED: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+
+/// Records that a test has met the [`Need::Test`] of this variable.
+pub fn mark_used(name: &'static str) {
+    let mut used = USED.lock();
+    if !used.contains(&name) {
+        used.push(name);
+    }
+}
+
+pub fn is_used(name: &str) -> bool {
+    USED.lock().contains(&name)
+}

@@ -1,0 +1,119 @@
+//! Prints a line for each `PEER_` variable that does nothing. Such a line is no warning, so it never fails a run.
+
+use std::ffi::OsString;
+use std::sync::OnceLock;
+
+use peer_base::util::variables::{self, KNOWN, Need};
+use peer_base::util::{name, setting};
+use peer_runtime::os::{self, processes};
+use peer_runtime::process::host;
+use peer_runtime::util::cargo;
+
+use crate::event::Note;
+use crate::run::nemesis::PEER_TRIALS;
+use crate::selection::Selection;
+use crate::{declare, report, runner};
+
+mod once;
+mod spelling;
+
+/// A variable that is set, and what a test must do to use it.
+type Awaited = (&'static str, &'static str);
+
+/// The variables that this process checks at its exit, with its id, which a forked child does not have.
+static AWAITED: OnceLock<(u32, Vec<Awaited>)> = OnceLock::new();
+
+/// Runs before `main`, so that it also covers a run whose tests never call this library.
+pub(crate) fn check(args: &[OsString]) {
+    let (mut lines, awaited) = examine(setting::text, has_feature);
+    let names = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+    lines.extend(names.filter_map(|(name, _)| {
+        let meant = spelling::meant(name.to_str()?)?;
+        Some(format!("`peer` has no variable {}; did you mean {meant}?", name.display()))
+    }));
+    if lines.is_empty() && awaited.is_empty() || !runs_tests(args) {
+        return;
+    }
+    lines.into_iter().filter(|line| once::is_first(line)).for_each(print);
+    AWAITED.get_or_init(|| (std::process::id(), awaited));
+    os::at_exit(report_unused);
+}
+
+/// Returns the lines about known variables that are certain before any test runs, and the variables that need a test.
+fn examine(value: impl Fn(&str) -> Option<String>, has_feature: fn(&str) -> bool) -> (Vec<String>, Vec<Awaited>) {
+    // To turn off what does not happen anyway is no mistake.
+    let is_on = |name| value(name).is_some_and(|text| name == "PEER_SEED" || !setting::is_off(&text));
+    let is_met = |need: &Need| match *need {
+        Need::Feature(feature) => has_feature(feature),
+        Need::Other(other) => is_on(other),
+        Need::Test(_) => false,
+    };
+    let (mut lines, mut awaited) = (Vec::new(), Vec::new());
+    for known in KNOWN.iter().filter(|known| is_on(known.name)) {
+        let name = known.name;
+        match known.needs.iter().find(|need| !is_met(need)) {
+            Some(Need::Feature(it)) => lines.push(format!("{name} has no effect without the feature `{it}` of `peer`")),
+            Some(Need::Other(other)) => lines.push(format!("{name} has no effect without {other}")),
+            Some(Need::Test(does)) => awaited.push((name, *does)),
+            None => {}
+        }
+    }
+    if has_feature("faults") && value("PEER_CAMPAIGN").is_some_and(|text| text == "1") {
+        lines.push("PEER_CAMPAIGN=1 means one second; write a time with its unit, such as 10m".to_owned());
+    }
+    (lines, awaited)
+}
+
+fn has_feature(feature: &str) -> bool {
+    let features = [
+        ("faults", !PEER_TRIALS.is_empty()),
+        ("harness", cfg!(feature = "harness")),
+        ("hosts", host::IS_ENABLED),
+        ("servers", cfg!(feature = "servers")),
+    ];
+    features.contains(&(feature, true))
+}
+
+/// Whether this process runs tests for the user. A copy that a test or its keeper has started only inherits variables.
+fn runs_tests(args: &[OsString]) -> bool {
+    let parent = processes::executable(std::os::unix::process::parent_id());
+    (declare::is_test_executable() || cargo::has_name_of_test())
+        && !args.iter().any(|arg| arg == "--list" || arg == "--help" || arg == "-h")
+        && !parent.canonicalize().is_ok_and(|parent| parent == name::own_path())
+}
+
+/// Another process of the run may still use a variable, so each line speaks only for the tests of this process.
+extern "C" fn report_unused() {
+    let Some((_, awaited)) = AWAITED.get().filter(|(pid, _)| *pid == std::process::id()) else { return };
+    let test = Selection::own().names().first().filter(|_| runner::is_process_per_test());
+    let tests = match test {
+        Some(test) => format!("`{test}` and tests like it"),
+        None => format!("any selected test of `{}`", name::of_program(&name::own_path())),
+    };
+    // Each executable has its own turn, but the processes of nextest share one.
+    let is_first = |name| once::is_first(&format!("{name} {:?}", test.is_none().then_some(&tests)));
+    // A process that has used the variable takes the turn, too, so that later ones say nothing.
+    for (name, does) in awaited.iter().filter(|(name, _)| is_first(*name) && !variables::is_used(name)) {
+        print(format!("`peer` did not use {name} for {tests}: it applies only to a test that {does}"));
+    }
+}
+
+fn print(line: String) {
+    report::print_note("", &Note::Caveat(line));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_unmet_need_decides() {
+        let of = |name: &str, value: &str, features| examine(|it| (it == name).then(|| value.to_owned()), features);
+        let [all, none]: [fn(&str) -> bool; 2] = [|_| true, |_| false];
+        assert_eq!(of("PEER_CAMPAIGN", "5h", all), (vec![], vec![("PEER_CAMPAIGN", "runs a nemesis")]));
+        assert_eq!(of("PEER_CAMPAIGN", "off", none), (vec![], vec![]));
+        assert_eq!(of("PEER_REDIS_URL", "secret", all), (vec![], vec![]));
+        let line = "PEER_CAMPAIGN has no effect without the feature `faults` of `peer`";
+        assert_eq!(of("PEER_CAMPAIGN", "1", none), (vec![line.to_owned()], vec![]));
+    }
+}

@@ -1,0 +1,48 @@
+//! Recognizes a misspelled variable. Servers have their own variables that begin with `PEER_`, so an unknown name counts
+//! only if it resembles one of ours.
+
+use peer_base::util::variables::KNOWN;
+
+const PREFIX: &str = "PEER_";
+
+/// Words of our variables that those of a server hardly have.
+const OWN_WORDS: [&str; 7] = ["CAMPAIGN", "DUMP", "NEMESIS", "PLACEMENT", "SHRINK", "STRICT", "TIMETRAP"];
+
+/// Likely variables of a server that resemble ours by chance.
+const FOREIGN: [&str; 4] = ["PEER_GRACE", "PEER_GUID", "PEER_SEEDS", "PEER_SPEED"];
+
+/// Returns the variable that the unknown `name` probably stands for.
+pub(super) fn meant(name: &str) -> Option<&'static str> {
+    let (typed, known) = (name.to_ascii_uppercase(), || KNOWN.iter().map(|known| known.name));
+    let is_foreign = !typed.starts_with(PREFIX) || FOREIGN.contains(&&*typed) || name.ends_with(char::is_numeric);
+    if is_foreign || known().any(|known| known == name) {
+        return None;
+    }
+    let distance = |known: &&str| strsim::osa_distance(&typed, known);
+    let is_near = |known: &&str| distance(known) <= ((known.len() - PREFIX.len()) / 4).min(2);
+    let shares_word = |known: &&str| typed.split('_').any(|word| OWN_WORDS.contains(&word) && known.contains(word));
+    known().filter(|known| is_near(known) || shares_word(known)).min_by_key(distance)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_name_that_resembles_ours_is_a_mistake() {
+        for (typed, known) in [
+            ("PEER_CAMPAIN", "PEER_CAMPAIGN"),
+            ("PEER_STIRCT", "PEER_STRICT"),
+            ("PEER_JOB", "PEER_JOBS"),
+            ("peer_seed", "PEER_SEED"),
+            ("PEER_TIMETRAP", "PEER_TIMETRAP_FACTOR"),
+            ("PEER_POSTGRESQL_URL", "PEER_POSTGRES_URL"),
+        ] {
+            assert_eq!(meant(typed), Some(known));
+        }
+        for rest in "ID IPS ADDR HOST PORT URL SEEDS SEED1 DATA_DIR TIMEOUT TEST_FAILS TAGS TERMINAL STRICT".split(' ')
+        {
+            assert_eq!(meant(&format!("PEER_{rest}")), None, "{rest}");
+        }
+    }
+}
