@@ -140,7 +140,11 @@ fn the_directories_of_old_runs_are_pruned() -> peer::Result {
 
 #[peer_test(timetrap = "5m")]
 async fn a_kill_during_initdb_leaves_no_segment() -> peer::Result {
-    let initdb = StartOptions::new().program((installed("initdb", "postgresql"), ["-N", "--locale=C", "."]));
+    // By default, PostgreSQL also creates files in `/dev/shm`, which would stay.
+    let script = r#"share=$("$1" --sharedir); cp "$share"/*.* "$TMPDIR"
+        echo dynamic_shared_memory_type = sysv >> "$TMPDIR/postgresql.conf.sample"
+        exec "$0" -L "$TMPDIR" -N --locale=C ."#;
+    let initdb = shell(script).args(["initdb", "pg_config"].map(|it| installed(it, "postgresql"))).own_tmp(true);
     if let Ok(end) = std::env::var(END) {
         let initdb = if rustix::process::geteuid().is_root() { initdb.user("postgres") } else { initdb };
         let initdb = ct_peer!(initdb.own_dir(true)).await?;

@@ -189,7 +189,10 @@ mod as_root {
         let psql = |sql: &'static str| {
             (installed("psql", "postgresql"), ["-h", "127.0.0.1", "-p", &port, "-qAtc", sql].map(str::to_owned))
         };
-        let server = of("postgres").args(["-k", "", "-p", &port, "-D"]).arg(data.file_name().unwrap()).files([data]);
+        let server = of("postgres")
+            .args(["--dynamic-shared-memory-type=sysv", "-k", "", "-p", &port, "-D"])
+            .arg(data.file_name().unwrap())
+            .files([data]);
         let server = ct_peer!(server.disk(true).own_tmp(true).ready(Ready::Probe(psql("SELECT")))).await?;
         let ask = |sql| output(of("psql").args(psql(sql).1));
         ask("CREATE TABLE orders AS SELECT 42").await?;
