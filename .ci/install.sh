@@ -94,6 +94,11 @@ install_kubernetes() {
     from_conda "$prefix" etcd=3.4.16 kubernetes-{server,node,client}=1.34
 }
 
+# install_postgresql VERSION: tests find it in the cache.
+install_postgresql() {
+    [ -x "$cache/peer-postgresql-$1/bin/postgres" ] || from_conda "$cache/peer-postgresql-$1" "postgresql=$1"
+}
+
 # The servers of tests/consumers/databases. It finds the two pinned versions in the cache, so PATH stays as it is.
 install_databases() {
     local missing=()
@@ -101,7 +106,7 @@ install_databases() {
     [ -x /usr/bin/etcd ] || missing+=(etcd-server)
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
     from_debian "${missing[@]}"
-    [ -x "$cache/peer-postgresql-12.3/bin/postgres" ] || from_conda "$cache/peer-postgresql-12.3" postgresql=12.3
+    install_postgresql 12.3
     # The NATS of Debian 12 has no `sync_interval`.
     [ -x "$cache/peer-nats-2.10.27/usr/sbin/nats-server" ] ||
         from_debian_release trixie "$cache/peer-nats-2.10.27" 'nats-server=2.10.27-*'
@@ -138,6 +143,7 @@ install_programs() {
     [ -x /usr/bin/go ] || missing+=(golang-go)
     command -v node >/dev/null || missing+=(nodejs)
     [ -x /usr/sbin/nats-server ] || missing+=(nats-server)
+    [ -x /usr/sbin/mariadbd ] || missing+=(mariadb-server)
     command -v gdb >/dev/null || missing+=(gdb)
     command -v strace >/dev/null || missing+=(strace)
     command -v valgrind >/dev/null || missing+=(valgrind)
@@ -164,6 +170,8 @@ install_programs() {
     from_debian "${missing[@]}"
     install_redis
     install_nextest
+    install_postgresql 12.3
+    install_postgresql 18
     install_kubernetes
     install_readers
     [ -x "$cache/peer-readers/bin/cargo2junit" ] ||

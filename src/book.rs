@@ -13,8 +13,14 @@ pages! {
     getting_started: "getting-started.md"
     failure: "failure.md"
     programs: "programs.md"
+    shared_servers: "shared.md"
     groups: "groups.md"
     hosts: "hosts.md"
+}
+
+#[cfg(feature = "servers")]
+pages! {
+    database: "database.md"
 }
 
 #[cfg(feature = "erlang")]

@@ -36,9 +36,9 @@
 //! | get a port that no other test gets | [`free_port`] |
 //! | get a directory for the test | [`priv_dir`] |
 //! | wait for a condition | [`eventually`] |
-//! | share servers between tests | [`#[init_per_suite]`](init_per_suite) |
+//! | share servers between tests | [`#[peer::shared]`](shared) |
 //!
-//! The [`prelude`] has all ten. The search also finds items by their names in OTP and in `std::process`, such as
+//! The [`prelude`] has all but the last. The search also finds items by their names in OTP and in `std::process`, such as
 //! `get_state`, `Child` or `try_wait`.
 //!
 //! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that

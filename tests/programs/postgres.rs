@@ -161,13 +161,12 @@ async fn no_process_of_postgres_is_left_however_busy_it_is() -> peer::Result {
     Ok(())
 }
 
-/// The probe of the book's recipe.
+/// The probe of a recipe that users have copied from c6cca3dc.
 const PROBE: &str =
     r#"pg_isready -h 127.0.0.1 -p "$0" || exit; ipcrm -m $(awk 'NR == 7 { print $2 }' data/postmaster.pid); true"#;
 
-/// The options of the book's recipe.
+/// The options of that recipe.
 fn recipe(data: &Path, port: &str) -> StartOptions {
-    says(include_str!("../../docs/src/shared.md"), &[PROBE, "dynamic_shared_memory_type=mmap", "Signal::Int"]);
     let programs = installed("pg_isready", PACKAGE);
     StartOptions::new()
         .program(as_user("postgres"))

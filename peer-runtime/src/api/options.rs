@@ -310,6 +310,8 @@ impl StartOptions {
     /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
     /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
+    /// A name that is not in `PATH` is also looked up in the `sbin` directories, which an ordinary user may not have there.
+    ///
     /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
     /// with SIGTERM; see [`Shutdown`].
     ///
@@ -540,6 +542,10 @@ impl StartOptions {
     /// original. The list replaces the one set before. An existing file is never overwritten; if its content differs,
     /// the console shows a note. Needs [`own_dir`](Self::own_dir). Default: none. OTP has no such option.
     ///
+    /// A link to a file is copied as a file. Any other link stays a link, and leads to the copy of its target. If that
+    /// target is outside the listed paths, the link is left out with a [warning](crate::Warning::Files). A socket, a pipe
+    /// or a device is refused.
+    ///
     /// ```
     /// use peer::prelude::*;
     /// #[remote]
@@ -558,7 +564,8 @@ impl StartOptions {
 
     /// Sets how long the start waits until the peer has started. Default: [`WaitBoot::For`] 15 s. OTP's `wait_boot`.
     ///
-    /// If the boot takes longer, the start fails with `is_timeout` and `is_boot_failed`.
+    /// If the boot takes longer, the start fails with `is_timeout` and `is_boot_failed`. A `PEER_TIMETRAP_FACTOR` above 1
+    /// multiplies this limit, and that of [`shutdown`](Self::shutdown).
     pub fn wait_boot(mut self, wait_boot: WaitBoot) -> Self {
         self.wait_boot = wait_boot;
         self
