@@ -111,14 +111,17 @@ impl Control {
         let stop = waits.stop.take();
         drop(waits);
 
-        leaks::reap_descendants(&peer, is_orderly).await;
+        let has_leaked = leaks::reap_descendants(&peer, is_orderly).await;
         // Read all remaining output and messages of the process before reporting its exit.
         let _ = ended.send(true);
         for reader in readers {
             // Ignore the error: a reader task that panicked has nothing more to read.
             let _ = reader.await;
         }
-        self.complete_boot(&mut machine, &mut inbox, &ending);
+        // A leaked process may have been the real server, which has just been killed.
+        if !has_leaked {
+            self.complete_boot(&mut machine, &mut inbox, &ending);
+        }
         ending.requests.stop.iter_mut().for_each(|stop| stop.has_halted = peer.link.has_halted.load(Ordering::Acquire));
         peer.console.finish();
         self.add_announcement(&mut ending);

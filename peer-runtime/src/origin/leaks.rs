@@ -15,15 +15,15 @@ use crate::api::incident::Incident;
 /// leaks.
 const HELPERS: [&str; 2] = ["erl_child_setup", "inet_gethost"];
 
-/// Waits until all descendants of the process have exited, and reports the leaked ones.
+/// Waits until all descendants of the process have exited, and reports the leaked ones. Returns whether it named any.
 ///
 /// A peer that was killed by a signal (`orderly` is false) had no time to stop its children, so fewer descendants count
 /// as leaks. For a killed node, only the descendants outside its process group count. For a killed peer that is not a
 /// node, no descendants count, because such a program may put each child in a separate process group. A process that
 /// survived SIGKILL is always reported.
-pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
+pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) -> bool {
     if !peer.process.has_ended() {
-        return;
+        return false;
     }
     let leaked = match peer.process.is_here() {
         true => io_thread::within(Deadline::after(GONE), peer.process.gone()).await,
@@ -32,12 +32,14 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
     let Some(leaked) = leaked else {
         // The relay does not know of the interrupt, and may only be symbolizing a crash.
         if !peer.process.is_here() && interrupt::has_happened() {
-            return;
+            return false;
         }
         let text = "processes that this peer started are still running; check whether peer's supervisor process (the \
             keeper) is stopped";
-        return report(peer, text.to_owned());
+        report(peer, text.to_owned());
+        return false;
     };
+    let mut has_leaked = false;
     for LeakedProcess { pid, command, ancestors, alive, in_group, .. } in leaked {
         if !(alive || orderly || (!in_group && peer.identity.kind.dialect().is_some())) {
             continue;
@@ -50,7 +52,9 @@ pub(super) async fn reap_descendants(peer: &Incarnation, orderly: bool) {
         let end = if alive { "`peer` could not kill it, perhaps because another user owns it" } else { "killed" };
         let node = peer.identity.os_pid();
         report(peer, format!("leaked process {pid} `{command}`{ancestors} of the node (os pid {node}): {end}"));
+        has_leaked = true;
     }
+    has_leaked
 }
 
 /// Removes the container, pod or job of a peer that is down. If the removal fails, reports a leak.

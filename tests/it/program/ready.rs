@@ -320,6 +320,21 @@ async fn a_program_that_is_ready_just_before_its_exit_has_started() -> peer::Res
     Ok(())
 }
 
+#[tokio::test]
+#[ignore = "another test runs it"]
+async fn driven_daemon() -> peer::Result {
+    let file = priv_dir()?.join("pid");
+    // This holds only once the daemon has been killed, so it cannot come before the exit of the parent.
+    let ready = Ready::Probe(("sh", ["-c", r#"test -s "$0" && ! kill -0 $(cat "$0")"#, text(&file)]));
+    println!("{}", ct_peer!(shell(r#"sleep 1000 & echo $! >"$1""#, [text(&file)]).ready(ready)).await.unwrap_err());
+    Ok(())
+}
+
+#[test]
+fn readiness_does_not_count_after_an_exit_that_leaves_a_daemon() {
+    run(&mut driven!("driven_daemon")).passed().says(&["stay in the foreground", "leaked process"]);
+}
+
 #[peer_test]
 async fn a_notice_is_sent_only_on_request() -> peer::Result {
     let options = shell("exit 3", []).ready(Ready::Line("Ready")).wait_boot(WaitBoot::No);
