@@ -39,7 +39,8 @@ pub(crate) async fn output(start: Start) -> Result<String, Error> {
     let reason = tool.life.wait_gone().await;
     unfinished.0 = None;
     tool.observe(Observation::Output);
-    tool.observe(Observation::ExitStatus);
+    // A test may expect the error, but hardly a crash behind it.
+    tool.observe(if tool.has_crashed() { Observation::Error } else { Observation::ExitStatus });
     let operation = format!("running `{}`", program_name(&tool.identity.options));
     if reason != Reason::Exited(0) {
         let what = tool.explain(&reason);

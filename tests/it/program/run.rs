@@ -21,14 +21,27 @@ async fn a_task_gets_all_of_a_long_output() -> peer::Result {
 
 #[peer_test(strict)]
 async fn a_handled_failure_has_the_status_and_the_output_and_leaves_no_warning() {
-    for (end, reason) in [("exit 3", Reason::Exited(3)), ("kill -9 $$", Reason::Killed(9))] {
-        let script = format!("echo no such table >&2; {end}");
-        let error = peer::run(Command::new("/bin/sh").args(["-c", &script])).await.unwrap_err();
-        assert_eq!(error.down_reason(), Some(&reason));
-        assert!(error.node().unwrap().starts_with("sh-") && error.to_string().contains("| no such table"), "{error}");
-    }
+    let error = peer::run(Command::new("/bin/sh").args(["-c", "echo no such table >&2; exit 3"])).await.unwrap_err();
+    assert_eq!(error.down_reason(), Some(&Reason::Exited(3)));
+    assert!(error.node().unwrap().starts_with("sh-") && error.to_string().contains("| no such table"), "{error}");
     let named = peer::run(shell("exit 1", [])).await.unwrap_err();
     assert!(named.node().unwrap().starts_with("program-"), "{named}");
+}
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn driven_crash() {
+    peer::run(shell(&support::variable("PEER_TEST_END"), [])).await.unwrap_err();
+}
+
+#[test]
+fn a_handled_crash_warns() {
+    let panic = r#"printf "thread 'main' panicked at src/main.rs:1:1:\nboom\n" >&2; exit 101"#;
+    for (end, shown) in [("ulimit -c 0; kill -ABRT $$", "SIGABRT"), ("kill -9 $$", "SIGKILL"), (panic, "boom")] {
+        let mut test = driven!("driven_crash");
+        support::run(test.env("PEER_TEST_END", end)).passed().says(&[shown]);
+        support::run(test.env("PEER_STRICT", "1")).failed();
+    }
 }
 
 #[peer_test(strict)]
