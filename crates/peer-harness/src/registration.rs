@@ -23,6 +23,7 @@ fn before_main() -> bool {
 
 fn before_main_of_origin(start: &Start, args: &[OsString]) {
     plain_test::follow_threads();
+    variables::share_uses();
     fixture_host::serve_if_asked(start, args);
     variables::check(args);
 }

@@ -23,6 +23,17 @@ type Awaited = (&'static str, &'static str);
 /// The variables that this process checks at its exit, with its id, which a forked child does not have.
 static AWAITED: OnceLock<(u32, Vec<Awaited>)> = OnceLock::new();
 
+/// Makes the use of a variable take the turn of its line, so that no process of the run prints that line afterwards.
+pub(crate) fn share_uses() {
+    variables::ON_USE.get_or_init(|| {
+        |name| {
+            if setting::text(name).is_some() {
+                once::is_first(name);
+            }
+        }
+    });
+}
+
 /// Runs before `main`, so that it also covers a run whose tests never call this library.
 pub(crate) fn check(args: &[OsString]) {
     let (mut lines, awaited) = examine(setting::text, has_feature);
@@ -69,7 +80,7 @@ fn has_feature(feature: &str) -> bool {
         ("faults", !PEER_TRIALS.is_empty()),
         ("harness", cfg!(feature = "harness")),
         ("hosts", host::IS_ENABLED),
-        ("servers", cfg!(feature = "servers")),
+        ("servers", declare::SHARED.iter().any(|function| function.module.starts_with("peer::servers"))),
     ];
     features.contains(&(feature, true))
 }
@@ -88,12 +99,9 @@ extern "C" fn report_unused() {
     let test = Selection::own().names().first().filter(|_| runner::is_process_per_test());
     let tests = match test {
         Some(test) => format!("`{test}` and tests like it"),
-        None => format!("any selected test of `{}`", name::of_program(&name::own_path())),
+        None => format!("the selected tests of `{}` and tests like them", name::of_program(&name::own_path())),
     };
-    // Each executable has its own turn, but the processes of nextest share one.
-    let is_first = |name| once::is_first(&format!("{name} {:?}", test.is_none().then_some(&tests)));
-    // A process that has used the variable takes the turn, too, so that later ones say nothing.
-    for (name, does) in awaited.iter().filter(|(name, _)| is_first(*name) && !variables::is_used(name)) {
+    for (name, does) in awaited.iter().filter(|(name, _)| !variables::is_used(name) && once::is_first(name)) {
         print(format!("`peer` did not use {name} for {tests}: it applies only to a test that {does}"));
     }
 }

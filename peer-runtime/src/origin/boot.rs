@@ -9,10 +9,10 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name::{self, Reservation};
-use peer_base::util::timeouts::{Deadline, KILLED};
+use peer_base::util::timeouts::{Deadline, KILLED, debugged};
+use peer_base::util::{io_thread, variables};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::protocol::wire::message::{BootSpec, Connect, ToPeer};
 use peer_node::protocol::wire::{FRAME_LIMIT, PROTOCOL, message};
@@ -168,6 +168,9 @@ pub(super) async fn begin(
     let mut request = if is_restart { launch_spec.request_again() } else { SpawnRequest::clone(&launch_spec.request) };
     let begun = Instant::now();
     let LaunchSpec { name, id, options, kind, .. } = launch_spec;
+    if matches!(kind, PeerKind::Node | PeerKind::Server) && debugged().is_some_and(|part| name.contains(part)) {
+        variables::mark_used("PEER_DEBUG");
+    }
     let node = first_name(options, name);
     let reservation = Reservation::take(&launch_spec.reserved_name()).map_err(|_| name_in_use(name))?;
     let connected = tokio::select! {

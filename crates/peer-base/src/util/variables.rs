@@ -1,5 +1,7 @@
 //! The table of the environment variables that users set, and the record of those that this process has used.
 
+use std::sync::OnceLock;
+
 use crate::util::mutex::Mutex;
 
 /// What a variable needs in order to have an effect.
@@ -39,7 +41,7 @@ pub const KNOWN: &[Variable] = &[
     value("PEER_BUILD_PORTABLE", &[]),
     value("PEER_CAMPAIGN", &[FAULTS, NEMESIS]),
     value("PEER_CRASH_STATE", &[FAULTS, Need::Test("reaches the exploration that saved the state")]),
-    value("PEER_DEBUG", &[]),
+    value("PEER_DEBUG", &[Need::Test("starts a node whose name contains it (time limits are lifted anyway)")]),
     switch("PEER_DUMP_CORES", &[HARNESS]),
     value("PEER_DUMP_DIR", &[HARNESS]),
     switch("PEER_FAIL_ON_SKIP", &[]),
@@ -52,7 +54,7 @@ pub const KNOWN: &[Variable] = &[
     value("PEER_NEMESIS", &[FAULTS, NEMESIS]),
     switch("PEER_NET_FILTER", &[FAULTS]),
     switch("PEER_OTP", &[]),
-    value("PEER_PLACEMENT", &[]),
+    value("PEER_PLACEMENT", &[Need::Test("starts a node that is free to run on any host")]),
     value("PEER_PLACEMENT_ARGS", &[Need::Other("PEER_PLACEMENT")]),
     value("PEER_POSTGRES_BIN", &[SERVERS]),
     value("PEER_POSTGRES_URL", &[SERVERS]),
@@ -66,11 +68,18 @@ pub const KNOWN: &[Variable] = &[
 
 static USED: Mutex<Vec<&str>> = Mutex::new(Vec::new());
 
+/// Called at the first use of each variable, so that the other processes of the run learn of it.
+pub static ON_USE: OnceLock<fn(&str)> = OnceLock::new();
+
 /// Records that a test has met the [`Need::Test`] of this variable.
 pub fn mark_used(name: &'static str) {
     let mut used = USED.lock();
     if !used.contains(&name) {
         used.push(name);
+        drop(used);
+        if let Some(on_use) = ON_USE.get() {
+            on_use(name);
+        }
     }
 }
 

@@ -13,11 +13,18 @@ const PREFIX: &str = "noted-";
 /// Whether no process of this run has asked with this `key` before. In case of doubt, a line is repeated.
 pub(super) fn is_first(key: &str) -> bool {
     let run = Run::whole();
-    let directory = run.outlives_this_process().then(user_dir::path);
-    let Some(directory) = directory.filter(|directory| user_dir::open(directory).is_ok()) else { return true };
+    let directory = user_dir::path();
     let mut hasher = DefaultHasher::new();
     (&run.id, key).hash(&mut hasher);
-    if let Err(error) = fs::File::create_new(directory.join(format!("{PREFIX}{}-{:016x}", run.pid, hasher.finish()))) {
+    let turn = directory.join(format!("{PREFIX}{}-{:016x}", run.pid, hasher.finish()));
+    // In a run of one executable, only the host of a shared function can have taken the turn.
+    if !run.outlives_this_process() {
+        return !turn.exists();
+    }
+    if user_dir::open(&directory).is_err() {
+        return true;
+    }
+    if let Err(error) = fs::File::create_new(turn) {
         return error.kind() != io::ErrorKind::AlreadyExists;
     }
     let run_of = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok();

@@ -5,11 +5,8 @@ use peer_base::util::variables::KNOWN;
 
 const PREFIX: &str = "PEER_";
 
-/// Words of our variables that those of a server hardly have.
-const OWN_WORDS: [&str; 7] = ["CAMPAIGN", "DUMP", "NEMESIS", "PLACEMENT", "SHRINK", "STRICT", "TIMETRAP"];
-
 /// Likely variables of a server that resemble ours by chance.
-const FOREIGN: [&str; 4] = ["PEER_GRACE", "PEER_GUID", "PEER_SEEDS", "PEER_SPEED"];
+const FOREIGN: [&str; 6] = ["PEER_GRACE", "PEER_GUID", "PEER_HOST", "PEER_NET", "PEER_SEEDS", "PEER_SPEED"];
 
 /// Returns the variable that the unknown `name` probably stands for.
 pub(super) fn meant(name: &str) -> Option<&'static str> {
@@ -18,10 +15,11 @@ pub(super) fn meant(name: &str) -> Option<&'static str> {
     if is_foreign || known().any(|known| known == name) {
         return None;
     }
+    let typed = typed.replace("TIMEOUT_FACTOR", "TIMETRAP_FACTOR");
     let distance = |known: &&str| strsim::osa_distance(&typed, known);
     let is_near = |known: &&str| distance(known) <= ((known.len() - PREFIX.len()) / 4).min(2);
-    let shares_word = |known: &&str| typed.split('_').any(|word| OWN_WORDS.contains(&word) && known.contains(word));
-    known().filter(|known| is_near(known) || shares_word(known)).min_by_key(distance)
+    let continues = |known: &&str| known.starts_with(&format!("{typed}_"));
+    known().filter(|known| is_near(known) || continues(known)).min_by_key(distance)
 }
 
 #[cfg(test)]
@@ -36,10 +34,12 @@ mod tests {
             ("PEER_JOB", "PEER_JOBS"),
             ("peer_seed", "PEER_SEED"),
             ("PEER_TIMETRAP", "PEER_TIMETRAP_FACTOR"),
+            ("PEER_TIMEOUT_FACTOR", "PEER_TIMETRAP_FACTOR"),
             ("PEER_POSTGRESQL_URL", "PEER_POSTGRES_URL"),
         ] {
             assert_eq!(meant(typed), Some(known));
         }
+        assert_eq!(["PEER_STRICT_TLS", "PEER_DUMP_INTERVAL"].map(meant), [None; 2]);
         for rest in "ID IPS ADDR HOST PORT URL SEEDS SEED1 DATA_DIR TIMEOUT TEST_FAILS TAGS TERMINAL STRICT".split(' ')
         {
             assert_eq!(meant(&format!("PEER_{rest}")), None, "{rest}");

@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use peer_base::util::setting;
+use peer_base::util::{setting, variables};
 use peer_node::api::ip;
 use peer_node::diag::error::Error;
 use rand::RngExt;
@@ -98,6 +98,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         || options.connection.is_distribution();
     let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
     if moves && !hosts.is_empty() {
+        variables::mark_used(PLACEMENT);
         // Start at a random host. Under nextest each test is a separate process, and they would otherwise all begin
         // with the same host.
         static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
