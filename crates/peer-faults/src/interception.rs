@@ -3,7 +3,7 @@
 use std::io;
 
 use peer_base::util::io_thread;
-use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
+use peer_base::util::timeouts::{Deadline, keeper_answer};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_runtime::faults::clock::WallClock;
 use peer_runtime::faults::device::Device;
@@ -35,7 +35,7 @@ pub(crate) async fn intercept(
     Ok(Box::pin(async move {
         interception.confirm().await.map_err(failed)?;
         let Some(first_exec) = first_exec else { return Ok(()) };
-        match io_thread::within(Deadline::after(KEEPER_ANSWER), first_exec).await {
+        match io_thread::within(Deadline::after(keeper_answer()), first_exec).await {
             None => Err(failed(io::ErrorKind::TimedOut.into())),
             Some(Ok(Err(error))) if error.kind() == io::ErrorKind::PermissionDenied => Err(untraceable(&error)),
             // Without a result, the process has been killed, which its control process reports.

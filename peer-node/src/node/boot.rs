@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use peer_base::os;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::name;
 use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
+use peer_base::util::{name, setting};
 
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
@@ -125,8 +125,8 @@ impl Prepared {
             (Connect::StandardIo, Some(frames)) => frames,
             (Connect::Tcp { addresses, heartbeat }, _) => {
                 let silence = heartbeat.then(|| timeouts::heartbeat() * HEARTBEATS_MISSED);
-                let (read, write) =
-                    blocking::connect(addresses, Deadline::after(CONNECT), silence).map_err(|error| {
+                let (read, write) = blocking::connect(addresses, Deadline::after(setting::extended(CONNECT)), silence)
+                    .map_err(|error| {
                         io::Error::new(
                             error.kind(),
                             format!(

@@ -229,7 +229,7 @@ impl fmt::Display for Doubt {
             Self::Killed { node, why, place } => {
                 write!(f, "`{node}` {why}, and was killed with SIGKILL")?;
                 if matches!(why, Escalation::Overdue(_)) {
-                    f.write_str(" (PEER_TIMETRAP_FACTOR multiplies this limit)")?;
+                    f.write_str(" (PEER_TIMETRAP_FACTOR multiplies this limit, unless it is `Graceful`)")?;
                 }
                 place.iter().try_for_each(|place| write!(f, "; it hung: {place}"))
             }

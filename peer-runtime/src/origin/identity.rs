@@ -70,7 +70,9 @@ impl Identity {
         setting::extended(match self.options.shutdown {
             Shutdown::Close => EXIT_AFTER_CLOSE,
             Shutdown::Halt => HALT,
-            Shutdown::HaltWithin(within) | Shutdown::Graceful(within) | Shutdown::Signal(_, within) => within,
+            // This limit is an assertion of the test.
+            Shutdown::Graceful(within) => return within,
+            Shutdown::HaltWithin(within) | Shutdown::Signal(_, within) => within,
         })
     }
 }

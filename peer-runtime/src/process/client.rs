@@ -5,7 +5,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
+use peer_base::util::timeouts::{Deadline, keeper_answer};
 use peer_keeper::wire::Spawn;
 use tokio::sync::Semaphore;
 
@@ -99,7 +99,7 @@ async fn spawn_by(keeper: &Arc<Keeper>, request: &SpawnRequest, name: Option<&st
     let process = tokio::select! {
         spawned = keeper.spawn(Spawn { is_guard: role == Role::Guard, is_held, ..request.to_wire(tag, name)? }, theirs) => spawned?,
         // If the keeper spawns the process after this time-out, the process is killed.
-        () = Deadline::after(KEEPER_ANSWER).passed() => return Err(keeper.socket.silent()),
+        () = Deadline::after(keeper_answer()).passed() => return Err(keeper.socket.silent()),
     };
     if let Some(tracing) = tracing {
         process.watch_and_release(tracing);

@@ -19,3 +19,15 @@ fn the_factor_extends_boots_and_stops_and_never_shortens_them() {
         ran.says(&[&format!("not ready within {boot}"), &format!("not stop within {stop}"), "PEER_TIMETRAP_FACTOR=4"]);
     }
 }
+
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn driven_graceful_stop() -> peer::Result {
+    let deaf = shell("trap '' TERM; echo up; exec sleep 1000", []).ready(Ready::Line("up"));
+    Ok(ct_peer!(deaf.shutdown(Shutdown::Graceful(Duration::from_secs(1)))).await?.stop().await?)
+}
+
+#[test]
+fn the_factor_leaves_the_limit_of_a_graceful_stop() {
+    run(driven!("driven_graceful_stop").env("PEER_TIMETRAP_FACTOR", "4")).failed().says(&["not stop within 1s"]);
+}

@@ -234,6 +234,11 @@ pub fn debugged() -> Option<&'static str> {
     DEBUGGED.as_deref()
 }
 
+/// Returns [`KEEPER_ANSWER`], extended by `PEER_TIMETRAP_FACTOR`.
+pub fn keeper_answer() -> Duration {
+    setting::extended(KEEPER_ANSWER)
+}
+
 /// Returns the time between two heartbeats. This is `HEARTBEAT`, unless a test overrides it or `PEER_DEBUG` is set.
 pub fn heartbeat() -> Duration {
     if debugged().is_some() { HEARTBEAT_DEBUGGED } else { beat() }

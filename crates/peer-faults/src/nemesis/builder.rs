@@ -149,7 +149,7 @@ impl<'a> Nemesis<'a> {
             lasting: None,
             gaps: None,
             progress: PROGRESS,
-            recovery: RECOVERY,
+            recovery: setting::extended(RECOVERY),
             seed: None,
             schedule: None,
         }
@@ -249,7 +249,7 @@ impl<'a> Nemesis<'a> {
 
     /// Sets how long the nemesis waits for the cluster to recover between faults: for client operations to succeed, and
     /// for a node to take a targeted role. It also limits each function of a [custom fault](Fault::custom). The default
-    /// is 30 s.
+    /// is 30 s. A `PEER_TIMETRAP_FACTOR` above 1 multiplies only the default.
     pub fn recovery(self, recovery: Duration) -> Self {
         Self { recovery, ..self }
     }

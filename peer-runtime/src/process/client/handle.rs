@@ -13,7 +13,7 @@ use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{Deadline, KEEPER_ANSWER};
+use peer_base::util::timeouts::{Deadline, keeper_answer};
 use peer_inspect::{CrashWatch, Tracing};
 use peer_keeper::wire::{CheckDepth, Condition, CrashedChild, Exit, LeakedProcess, ProcessEvent, ProcessRequest};
 use rustix::io::Errno;
@@ -306,7 +306,7 @@ impl Process {
                 _ => Ok(()),
             },
             _ = self.ended() => Err(Errno::SRCH.into()),
-            () = Deadline::after(KEEPER_ANSWER).passed() => Err(self.keeper.silent()),
+            () = Deadline::after(keeper_answer()).passed() => Err(self.keeper.silent()),
         }
     }
 

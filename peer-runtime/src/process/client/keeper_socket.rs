@@ -6,7 +6,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, OwnedFd};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, KEEPER_ANSWER, KILLED};
+use peer_base::util::timeouts::{self, KILLED, keeper_answer};
 use peer_keeper::wire::{DESCRIPTORS, FromKeeper, LIMIT, ProcessRequest, ToKeeper};
 use peer_node::protocol::wire::frame::{Item, Stream};
 use peer_node::protocol::wire::message;
@@ -88,7 +88,7 @@ impl KeeperSocket {
 
     /// Returns the error to report when the keeper does not answer in time.
     pub(super) fn silent(&self) -> io::Error {
-        let limit = timeouts::display(KEEPER_ANSWER);
+        let limit = timeouts::display(keeper_answer());
         let text = format!(
             "the keeper (os pid {}) has not answered for {limit}; it is peer's supervisor process, and a signal may \
              have stopped it",

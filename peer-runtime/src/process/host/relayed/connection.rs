@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline, GONE, KEEPER_ANSWER, KILLED, LEAVE};
+use peer_base::util::timeouts::{self, Deadline, GONE, KILLED, LEAVE, keeper_answer};
 use peer_keeper::wire::{ProcessEvent, ProcessRequest};
 use peer_node::api::ip;
 use peer_node::protocol::link::reader::Reader;
@@ -274,7 +274,7 @@ impl HostConnection {
         let process = tokio::select! {
             spawned = spawned => spawned.map_err(|_| self.lost())??,
             // If the relay spawns the process after this time-out, the process is killed.
-            () = Deadline::after(KEEPER_ANSWER).passed() => return Err(self.silent()),
+            () = Deadline::after(keeper_answer()).passed() => return Err(self.silent()),
         };
         // Start forwarding input only now that the relay is ready to accept it.
         drop(self.trunk.drain(id(Pipe::Input), input, ending));
@@ -357,7 +357,7 @@ impl ProcessKeeper for HostConnection {
     }
 
     fn silent(&self) -> io::Error {
-        let limit = timeouts::display(KEEPER_ANSWER);
+        let limit = timeouts::display(keeper_answer());
         io::Error::new(io::ErrorKind::TimedOut, format!("host `{}` has not answered for {limit}", self.host))
     }
 
