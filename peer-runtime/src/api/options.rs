@@ -310,7 +310,7 @@ impl StartOptions {
     /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
     /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
-    /// A name that is not in `PATH` is also looked up in the `sbin` directories, which an ordinary user may not have there.
+    /// A name that is not in `PATH` is also looked up in the `sbin` directories, unless the options change `PATH`.
     ///
     /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
     /// with SIGTERM; see [`Shutdown`].
@@ -565,7 +565,7 @@ impl StartOptions {
     /// Sets how long the start waits until the peer has started. Default: [`WaitBoot::For`] 15 s. OTP's `wait_boot`.
     ///
     /// If the boot takes longer, the start fails with `is_timeout` and `is_boot_failed`. A `PEER_TIMETRAP_FACTOR` above 1
-    /// multiplies this limit, and that of [`shutdown`](Self::shutdown).
+    /// multiplies this limit, and that of any [`shutdown`](Self::shutdown) except `Graceful`.
     pub fn wait_boot(mut self, wait_boot: WaitBoot) -> Self {
         self.wait_boot = wait_boot;
         self
