@@ -87,21 +87,8 @@ fn check_arguments(arguments: &Arguments, errors: &mut Errors) {
         }
         _ => {}
     }
-    for option in [
-        "program",
-        "ready",
-        "ports",
-        "files",
-        "input",
-        "clocks",
-        "disks",
-        "fillable",
-        "incremental_syncs",
-        "own_tmp",
-        "user",
-    ]
-    .iter()
-    .filter_map(|name| arguments.get(name))
+    for option in
+        ["program", "ready", "ports", "files", "input", "own_tmp", "user"].iter().filter_map(|name| arguments.get(name))
     {
         if !has_nodes {
             errors.at(&option.name, format!("`{}` needs nodes: add `nodes = 3`", option.name));

@@ -135,4 +135,4 @@ pub use peer_report::facts::disk::loss::PowerLoss;
 pub use scope::public::{Scope, scope as current_scope};
 pub use scope::run;
 pub use scope::{Entered, Nodes, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link};
-pub use scope::{TestWriter, at_end, test_name, test_writer};
+pub use scope::{TestWriter, at_end, test_name, test_options, test_writer};

@@ -37,6 +37,7 @@ mod stop_order;
 mod survivors;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod teardown;
+mod test_options;
 mod test_output;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod time_off;
@@ -62,4 +63,5 @@ pub use sharing::share_without_scope;
 pub use stale::stale_handles;
 pub use survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use teardown::{Dropping, View, look_before_drops};
+pub use test_options::test_options;
 pub use test_output::{TestWriter, test_writer};

@@ -324,7 +324,7 @@ impl Disk {
         self.0.handle.launch_spec().disk.as_deref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no disk of its own")
                 .on(self.0.node())
-                .hint("add `disks` to `#[peer_test]`, or `disk: true` to `ct_peer!`")
+                .hint("add `disks` to `#[peer_test]`; a peer from `ct_peer!` needs `disk: true` instead")
         })
     }
 

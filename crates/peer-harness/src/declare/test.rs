@@ -217,6 +217,12 @@ impl Test {
         }
         RuntimeSpec { flavor: self.flavor, worker_threads: self.worker_threads }
     }
+
+    /// The start options for the disks and clocks that the test asks for.
+    pub(crate) fn devices(&self) -> StartOptions {
+        let options = StartOptions::new().disk(self.disks).clock(self.clocks);
+        options.fillable(self.fillable).incremental_syncs(self.incremental_syncs)
+    }
 }
 
 /// Returns all tests, sorted by source location.

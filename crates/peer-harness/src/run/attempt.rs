@@ -104,6 +104,7 @@ pub(super) fn run(
     let _present = Presence::of_scope(&scope);
     scope.incidents().add_policy(around.policy.and(test.policy()));
     around.hosts.iter().for_each(|host| uses::add(&scope, Arc::clone(host)));
+    scope.set_test_options(test.devices());
     on_start(&scope);
     let since = Instant::now();
     let (passing, mut passed) = (Passed::new(Mutex::new(Some(Vec::new()))), Vec::new());

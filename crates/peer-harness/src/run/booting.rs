@@ -4,7 +4,6 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Waker};
 
 use peer_report::problem::Problem;
-use peer_runtime::api::options::StartOptions;
 use peer_runtime::origin::{AfterRestart, Handle, Peer};
 use peer_runtime::scope::{Nodes, Scope, ct_peer};
 
@@ -43,8 +42,7 @@ impl Booting {
 
 fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
     let _entered = scope.enter();
-    let common = StartOptions::new().connection(test.connection).own_dir(test.own_dirs).disk(test.disks);
-    let common = common.fillable(test.fillable).incremental_syncs(test.incremental_syncs).clock(test.clocks);
+    let common = test.devices().connection(test.connection).own_dir(test.own_dirs);
     let common = (test.options)(common);
     let start = |member: &Member| {
         let mut options = member.complete(common.clone());
