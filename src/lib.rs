@@ -44,11 +44,12 @@
 //! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that
 //! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in a plain `#[test]`.
 //!
-//! # Faults, hosts and Erlang
+//! # Databases, faults, hosts and Erlang
 //! The documentation of an item names the feature that it needs.
 //!
 //! | to | use | feature |
 //! |---|---|---|
+//! | get a PostgreSQL or Redis database | the module `servers` | `servers` |
 //! | partition the network | `Net` | `faults` |
 //! | cut the power, or fail syncs | `Disk` | `faults` |
 //! | make a wall clock jump or drift | `Clock` | `faults` |
@@ -68,6 +69,9 @@
 
 #[cfg(doctest)]
 mod book;
+
+#[cfg(all(unix, feature = "servers"))]
+pub mod servers;
 
 #[cfg(not(unix))]
 mod inert;

@@ -58,6 +58,7 @@ pub const KNOWN: &[Variable] = &[
     value("PEER_PLACEMENT_ARGS", &[Need::Other("PEER_PLACEMENT")]),
     value("PEER_POSTGRES_BIN", &[SERVERS]),
     value("PEER_POSTGRES_URL", &[SERVERS]),
+    value("PEER_REDIS_BIN", &[SERVERS]),
     value("PEER_REDIS_URL", &[SERVERS]),
     value("PEER_SEED", &[Need::Test("is shuffled, or has random faults or clients")]),
     value("PEER_SHRINK", &[FAULTS, Need::Test("has `#[peer_test]` and runs a nemesis")]),

@@ -1,0 +1,37 @@
+//! Gives any test a PostgreSQL or Redis database, from the programs that are installed on the machine.
+//!
+//! Needs the feature `servers`.
+//!
+//! ```no_run
+//! #[tokio::test] // or #[peer_test], or #[test] with `peer::block_on`
+//! async fn stores_an_order() -> peer::Result {
+//!     let db = peer::servers::postgres().migrations("migrations").database().await?;
+//!     // Your own client connects to `db.url()`.
+//!     assert_eq!(db.sql("INSERT INTO orders (item) VALUES ('tea') RETURNING id").await?, "1");
+//!     Ok(())
+//! }
+//! # fn main() {}
+//! ```
+//!
+//! | to get | use |
+//! |---|---|
+//! | a fresh database | [`Postgres::database`], [`Redis::database`] |
+//! | a schema that your own code prepares once | [`Database::into_template`] |
+//! | a server to kill, pause, cut off or power off | [`Postgres::start`], [`Redis::start`] |
+//!
+//! The futures of this module need no tokio runtime.
+
+mod blocking;
+mod error;
+mod launch;
+mod postgres;
+mod programs;
+mod redis;
+mod settings;
+mod url;
+mod versions;
+
+pub use error::Error;
+pub use postgres::{Database, Postgres, Server, Template, postgres};
+pub use redis::{Redis, RedisDatabase, RedisServer, redis};
+pub use versions::Versions;

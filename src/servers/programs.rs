@@ -1,0 +1,139 @@
+//! Finds the installed programs of a server.
+
+use std::cmp::Reverse;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use super::blocking;
+use super::error::{Error, Result};
+use super::versions::{Versions, major};
+
+/// The directories that are searched for every product, after its own.
+const COMMON: &[&str] = &["/usr/local/bin", "/usr/bin", "/opt/homebrew/bin", "/home/linuxbrew/.linuxbrew/bin"];
+const CONDA: &[&str] = &[
+    "$CONDA_PREFIX",
+    "$MAMBA_ROOT_PREFIX",
+    "$HOME/.conda",
+    "$HOME/.local/share/mamba",
+    "$HOME/micromamba",
+    "$HOME/miniforge3",
+    "$HOME/miniconda3",
+    "$HOME/anaconda3",
+    "/opt/conda",
+];
+
+pub(super) struct Product {
+    pub(super) name: &'static str,
+    /// The variable that replaces the search by one directory.
+    pub(super) bin_variable: &'static str,
+    /// Patterns for [`expand`].
+    pub(super) places: &'static [&'static str],
+}
+
+impl Product {
+    /// The programs with one of these names, best first.
+    pub(super) fn programs(&self, names: &[&str]) -> Vec<PathBuf> {
+        let mut found = Vec::new();
+        for directory in self.directories().iter().filter_map(|directory| directory.canonicalize().ok()) {
+            for program in names.iter().map(|name| directory.join(name)) {
+                if program.is_file() && !found.contains(&program) {
+                    found.push(program);
+                }
+            }
+        }
+        found
+    }
+
+    fn directories(&self) -> Vec<PathBuf> {
+        if let Some(chosen) = variable(self.bin_variable) {
+            return vec![chosen];
+        }
+        let mut all = Vec::from_iter(std::env::split_paths(&variable("PATH").unwrap_or_default()));
+        for pattern in self.places.iter().chain(COMMON) {
+            all.extend(expand(pattern));
+        }
+        for root in CONDA {
+            all.extend(expand(&format!("{root}/bin")));
+            all.extend(expand(&format!("{root}/envs/*/bin")));
+        }
+        all
+    }
+
+    /// Returns the first of `programs` that has one of `versions`, and its version.
+    pub(super) fn choose(&self, programs: Vec<PathBuf>, versions: Versions, help: &str) -> Result<(PathBuf, u32)> {
+        let mut others = String::new();
+        for program in programs {
+            let problem = match ask(Command::new(&program), "--version").map(|text| major(&text)) {
+                Ok(Some(major)) if versions.contains(major) => return Ok((program, major)),
+                Ok(Some(major)) => format!("has version {major}"),
+                Ok(None) => "prints no version".to_owned(),
+                Err(error) => format!("does not work: {error}"),
+            };
+            others += &format!("\n`{}` {problem}", program.display());
+        }
+        let Self { name, bin_variable, .. } = self;
+        let place = match variable(bin_variable) {
+            Some(chosen) => format!("`{}`, which `{bin_variable}` names", chosen.display()),
+            None => "`PATH` or the usual places".to_owned(),
+        };
+        Err(Error::new(format!(
+            "cannot find {name} ({versions}) in {place}{others}\nhelp: {help}\n\
+             help: if it is installed elsewhere, set `{bin_variable}` to the directory of its programs"
+        )))
+    }
+}
+
+/// Runs a command with one more argument, and returns its output. It blocks, so only shared functions call it.
+pub(super) fn ask(mut command: Command, argument: &str) -> Result<String> {
+    command.arg(argument).current_dir("/").env("LC_ALL", "C");
+    let output = crate::block_on(blocking::output(command, Vec::new(), Duration::from_secs(60)))?;
+    if !output.status.success() {
+        return Err(Error::new(format!("{} ({})", String::from_utf8_lossy(&output.stderr).trim(), output.status)));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+fn variable(name: &str) -> Option<PathBuf> {
+    std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+/// Expands a leading `$VARIABLE`, and a `*` at the end of a component. Higher versions come first.
+fn expand(pattern: &str) -> Vec<PathBuf> {
+    let mut paths = vec![PathBuf::from("/")];
+    for part in pattern.split('/') {
+        paths = match (part.strip_prefix('$'), part.strip_suffix('*')) {
+            (Some(name), _) => Vec::from_iter(variable(name)),
+            (_, Some(prefix)) => paths.iter().flat_map(|path| entries(path, prefix)).collect(),
+            _ => paths.iter().map(|path| path.join(part)).collect(),
+        };
+    }
+    paths
+}
+
+fn entries(directory: &Path, prefix: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in directory.read_dir().into_iter().flatten().flatten() {
+        if let Some(rest) = entry.file_name().to_string_lossy().strip_prefix(prefix) {
+            found.push((Reverse(major(rest)), entry.path()));
+        }
+    }
+    found.sort_unstable();
+    found.into_iter().map(|(_, path)| path).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn higher_versions_come_first() {
+        let root = crate::priv_dir().unwrap();
+        for name in ["pgsql-9.6", "pgsql-17", "pgsql-12", "other-20"] {
+            std::fs::create_dir(root.join(name)).unwrap();
+        }
+        let expected = ["pgsql-17/bin", "pgsql-12/bin", "pgsql-9.6/bin"].map(|path| root.join(path));
+        assert_eq!(expand(&format!("{}/pgsql-*/bin", root.display())), expected);
+        assert!(expand("$A_VARIABLE_THAT_IS_NOT_SET/bin").is_empty());
+    }
+}

@@ -1,0 +1,151 @@
+//! The options of Redis, and the steps from them to a database or a server.
+
+use std::fmt::Display;
+use std::net::Ipv4Addr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use super::handles::{RedisDatabase, RedisServer};
+use super::lease::{Lease, URL};
+use crate::servers::error::Error;
+use crate::servers::launch::{Edits, launch};
+use crate::servers::programs::Product;
+use crate::servers::settings::{Settings, refuse_for_existing};
+use crate::servers::url::Url;
+use crate::servers::versions::Versions;
+use crate::{Peer, Ready, StartOptions};
+
+const REDIS: Product = Product {
+    name: "Redis or Valkey",
+    bin_variable: "PEER_REDIS_BIN",
+    places: &["/opt/homebrew/opt/redis*/bin", "/usr/local/opt/redis*/bin"],
+};
+
+/// Begins to describe a Redis or Valkey [database](Redis::database) or [server](Redis::start).
+///
+/// ```no_run
+/// # async fn test() -> peer::Result {
+/// let cache = peer::servers::redis().database().await?;
+/// assert_eq!(cache.command(["INCR", "visits"]).await?, "1"); // or your own client, with `cache.url()`
+/// # Ok(()) }
+/// ```
+pub fn redis() -> Redis {
+    Redis::default()
+}
+
+/// The options of a Redis or Valkey database or server, from [`redis`].
+///
+/// `PEER_REDIS_BIN` names the directory with `redis-server` or `valkey-server`. Without it, they are searched in `PATH`,
+/// and in the usual places of Linux, Homebrew and conda.
+///
+/// # An existing server
+/// If `PEER_REDIS_URL` is set and not empty, [`database`](Self::database) leases a numbered database there, and flushes it
+/// when the test ends, also after a failure. It takes only a database without keys and clients, and never database 0 or
+/// that of the URL. If other tests hold all of them, it waits for up to ten minutes.
+///
+/// Channels, scripts and `FLUSHALL` are not isolated there. A killed test leaves its keys, and its database is not used
+/// again until you flush it. `version` is checked. `setting`, `options`, TLS and clusters are refused.
+#[derive(Clone, Debug, Default)]
+#[must_use = "nothing starts until you call `database` or `start`"]
+pub struct Redis {
+    versions: Versions,
+    settings: Settings,
+    edits: Edits,
+}
+
+impl Redis {
+    /// Requires a major version, such as `7`, or a range, such as `7..`. Valkey counts with its own number. Default: any.
+    pub fn version(mut self, versions: impl Into<Versions>) -> Self {
+        self.versions = versions.into();
+        self
+    }
+
+    /// Sets a directive of the server, as in `setting("maxmemory", "10mb")`. Spaces separate its arguments.
+    ///
+    /// Settings that move the server's directory, its log or its addresses are refused. `port` and `requirepass` also
+    /// change the URL.
+    pub fn setting(mut self, name: &str, value: impl Display) -> Self {
+        self.settings.set(name, value.to_string());
+        self
+    }
+
+    /// Changes the start options of the server, as [`Postgres::options`](crate::servers::Postgres::options) does.
+    pub fn options(mut self, edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static) -> Self {
+        self.edits.0.push(Arc::new(edit));
+        self
+    }
+
+    /// Gives the calling test an empty database. Without `PEER_REDIS_URL`, that is a whole server, which saves nothing.
+    ///
+    /// # Errors
+    /// Fails if an option is refused, the program is missing, the server does not start, or an existing server has no
+    /// free database.
+    pub async fn database(self) -> Result<RedisDatabase, Error> {
+        let Some(server) = Url::of_variable(URL, &["redis", "valkey"], 6379)? else {
+            let (peer, url) = self.launch(StartOptions::new(), &[]).await?;
+            return Ok(RedisDatabase::new(url, Arc::new(peer)));
+        };
+        let options = [("setting", !self.settings.all().is_empty()), ("options", !self.edits.0.is_empty())];
+        refuse_for_existing(URL, &options)?;
+        let lease = Lease::for_test(server, self.versions).await?;
+        Ok(RedisDatabase::new(lease.url.clone(), lease))
+    }
+
+    /// Starts a server for the calling test alone, even if `PEER_REDIS_URL` is set.
+    ///
+    /// The server joins the test's `network`, and follows its [`disks` and `clocks`](crate::test_options). By default, it
+    /// has `appendonly yes` and `appendfsync always`, so its keys survive a kill and a power loss.
+    ///
+    /// # Errors
+    /// Fails if a setting is refused, the program is missing, or the server does not start.
+    pub async fn start(self) -> Result<RedisServer, Error> {
+        let (peer, url) =
+            self.launch(crate::test_options(), &["--appendonly", "yes", "--appendfsync", "always"]).await?;
+        Ok(RedisServer::new(peer, url))
+    }
+
+    async fn launch(mut self, base: StartOptions, defaults: &[&str]) -> Result<(Peer, Url), Error> {
+        self.settings.check(objection)?;
+        let program = find_redis(self.versions).await?;
+        let (port, password) = (self.settings.take_port()?, self.settings.take("requirepass").unwrap_or_default());
+        let options = |ip: Option<Ipv4Addr>| {
+            let mut options = base.clone().program(&program).args(["--port", &port.to_string(), "--save", ""]);
+            options = options.arg("--bind").arg("127.0.0.1");
+            if let Some(ip) = ip {
+                options = options.arg(ip.to_string()).arg("--protected-mode").arg("no");
+            }
+            if !password.is_empty() {
+                options = options.arg("--requirepass").arg(&password);
+            }
+            options = defaults.iter().fold(options, StartOptions::arg);
+            for (name, value) in self.settings.all() {
+                options = value.split(' ').fold(options.arg(format!("--{name}")), StartOptions::arg);
+            }
+            // Redis exits if the locale is not installed.
+            options.env_var("LC_ALL", "C").ready(Ready::Line("Ready to accept connections"))
+        };
+        let peer = launch("redis", port, &self.edits, &options).await?;
+        let mut url = Url::new("redis", peer.addr(port)).with_database("0");
+        url.password = password;
+        Ok((peer, url))
+    }
+}
+
+/// Says why the user cannot have this setting.
+fn objection(name: &str, value: &str) -> Option<&'static str> {
+    match (name, value) {
+        ("bind", _) => Some("the server listens only on loopback, and in the test's network"),
+        ("dir", _) => Some("the server stays in its own directory"),
+        ("logfile", _) | ("daemonize", "yes") | ("loglevel", "warning" | "nothing") => {
+            Some("the start and the reports read the server's log")
+        }
+        _ => None,
+    }
+}
+
+#[crate::shared(crate = "crate")]
+async fn find_redis(versions: Versions) -> Result<PathBuf, Error> {
+    let help = "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
+        `conda install redis-server`";
+    Ok(REDIS.choose(REDIS.programs(&["redis-server", "valkey-server"]), versions, help)?.0)
+}

@@ -1,0 +1,95 @@
+//! The values through which a test uses Redis.
+
+use std::fmt;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::connection::Connection;
+use crate::Peer;
+use crate::servers::blocking::unblocked;
+use crate::servers::error::Error;
+use crate::servers::launch::stands_for_peer;
+use crate::servers::url::Url;
+
+/// A Redis database, from [`Redis::database`](super::Redis::database).
+///
+/// It belongs to the test that has asked for it, so a helper may drop this value. To use one database in several tests,
+/// return it from a [shared function](crate::shared). `Debug` hides the password, but the serialized form has it.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct RedisDatabase {
+    parts: Url,
+    url: String,
+    /// The peer or the lease, so that the end of the test can tell whether a static still uses it.
+    #[serde(skip)]
+    _held: Option<Arc<dyn Send + Sync>>,
+}
+
+impl RedisDatabase {
+    pub(super) fn new(parts: Url, held: Arc<dyn Send + Sync>) -> Self {
+        Self { url: parts.complete(), parts, _held: Some(held) }
+    }
+
+    /// Returns the URL for a client, such as `redis://127.0.0.1:20000/0`.
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// Returns the host of the server.
+    pub fn host(&self) -> &str {
+        &self.parts.host
+    }
+
+    /// Returns the port of the server.
+    pub fn port(&self) -> u16 {
+        self.parts.port
+    }
+
+    /// Returns the number of the database. A client that does not use the URL must select it.
+    pub fn number(&self) -> u16 {
+        self.parts.database.parse().unwrap_or_default()
+    }
+
+    /// Sends one command on a new connection, and returns the values of the reply, one on each line. Nil is empty.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be reached, replies with an error, or is silent for a minute.
+    pub async fn command<S: AsRef<str>>(&self, words: impl AsRef<[S]>) -> Result<String, Error> {
+        let (url, words) = (self.parts.clone(), Vec::from_iter(words.as_ref().iter().map(|it| it.as_ref().to_owned())));
+        unblocked(move || Connection::open(&url)?.command(&Vec::from_iter(words.iter().map(String::as_str)))).await
+    }
+}
+
+impl fmt::Debug for RedisDatabase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "RedisDatabase({})", self.parts)
+    }
+}
+
+/// A Redis server that ends with its test, from [`Redis::start`](super::Redis::start). It has all methods of [`Peer`].
+#[derive(Clone, Debug)]
+pub struct RedisServer {
+    peer: Peer,
+    database: RedisDatabase,
+}
+
+stands_for_peer!(RedisServer);
+
+impl RedisServer {
+    pub(super) fn new(peer: Peer, parts: Url) -> Self {
+        Self { peer, database: RedisDatabase { url: parts.complete(), parts, _held: None } }
+    }
+
+    /// Returns the URL of database 0. A restart does not change it.
+    pub fn url(&self) -> &str {
+        self.database.url()
+    }
+
+    /// Sends one command, as [`RedisDatabase::command`] does.
+    ///
+    /// # Errors
+    /// Fails if the server cannot be reached, replies with an error, or is silent for a minute.
+    pub async fn command<S: AsRef<str>>(&self, words: impl AsRef<[S]>) -> Result<String, Error> {
+        self.database.command(words).await
+    }
+}

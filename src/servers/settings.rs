@@ -1,0 +1,60 @@
+//! The settings of a server.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::error::{Error, Result};
+
+/// Sorted by name, so that the order of the calls does not decide which tests share a server.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(super) struct Settings(Vec<(String, String)>);
+
+impl Settings {
+    pub(super) fn set(&mut self, name: &str, value: String) {
+        let name = name.to_ascii_lowercase();
+        self.take(&name);
+        self.0.insert(self.0.partition_point(|(other, _)| *other < name), (name, value));
+    }
+
+    pub(super) fn take(&mut self, name: &str) -> Option<String> {
+        self.0.iter().position(|(other, _)| other == name).map(|at| self.0.remove(at).1)
+    }
+
+    pub(super) fn all(&self) -> &[(String, String)] {
+        &self.0
+    }
+
+    /// Removes the setting `port`, and returns its value. Without it, leases a port.
+    pub(super) fn take_port(&mut self) -> Result<u16> {
+        let Some(text) = self.take("port") else { return Ok(crate::free_port()?) };
+        let port = text.parse().ok().filter(|port| *port != 0);
+        port.ok_or_else(|| Error::new(format!("the setting `port` must be from 1 to 65535, but is `{text}`")))
+    }
+
+    /// Fails if `objection` returns a reason for a name and its value.
+    pub(super) fn check(&self, objection: fn(&str, &str) -> Option<&'static str>) -> Result {
+        for (name, value) in &self.0 {
+            if let Some(reason) = objection(name, &value.to_ascii_lowercase()) {
+                return Err(Error::new(format!("the setting `{name}` is refused: {reason}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Shows only the names, since a value may be a secret.
+impl fmt::Debug for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.0.iter().map(|(name, _)| name)).finish()
+    }
+}
+
+/// Fails if one of these options is set, because they cannot apply to the existing server of `variable`.
+pub(super) fn refuse_for_existing(variable: &str, options: &[(&str, bool)]) -> Result {
+    let Some((name, _)) = options.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    Err(Error::new(format!(
+        "`{name}` cannot apply to the existing server of `{variable}`\n\
+         help: unset that variable, or call `start()` instead of `database()`"
+    )))
+}
