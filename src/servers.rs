@@ -23,6 +23,7 @@
 
 mod blocking;
 mod error;
+mod hold;
 mod launch;
 mod postgres;
 mod programs;

@@ -2,10 +2,17 @@
 //!
 //! The commands are no peers: they would crowd the test's report, and some run after its scope has ended.
 
+use std::ffi::OsStr;
 use std::io::{self, Read, Write};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{self, Receiver, Sender};
 use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, Signal, kill_process_group};
 
 use super::error::{Error, Result};
 
@@ -36,30 +43,38 @@ impl Drop for CancelOnDrop {
     }
 }
 
-/// Runs a command to its end. Kills it after `limit`, or if the future is dropped.
+/// Returns a command for [`output`] that ends with this process, even after SIGKILL. Its standard error is a socket, and
+/// a subshell kills its process group when the other side closes.
+pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
+    let script = r#"{ read _; kill -9 0; } <&2 & "$0" "$@"; code=$?; exec 2>&-; kill -9 $!; wait; exit $code"#;
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", script]).arg(program).process_group(0);
+    command
+}
+
+/// Runs a [`tethered`] command to its end. Kills it after `limit`, or if the future is dropped.
 pub(super) async fn output(mut command: Command, input: Vec<u8>, limit: Duration) -> Result<Output> {
     let (sender, events) = mpsc::channel();
     let _cancel = CancelOnDrop(sender.clone());
-    unblocked(move || {
-        let child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
-        let output = child.and_then(|mut child| {
-            let streams = connect(&mut child, input, &sender).and_then(|()| collect(&events, limit));
-            if streams.is_err() {
-                child.kill()?;
-            }
-            let status = child.wait()?;
-            streams.map(|[stdout, stderr]| Output { status, stdout, stderr })
-        });
-        output.map_err(|error| Error::file("run", command.get_program().as_ref(), &error))
-    })
-    .await
+    let program = PathBuf::from(command.get_args().nth(2).unwrap_or_default());
+    let run = move || {
+        let (stderr, theirs) = UnixStream::pair()?;
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(OwnedFd::from(theirs)).spawn()?;
+        // It still has the child's side of the socket.
+        drop(command);
+        let streams = connect(&mut child, stderr, input, &sender).and_then(|()| collect(&events, limit));
+        if streams.is_err() {
+            // Fails if the group has just ended.
+            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
+        }
+        let status = child.wait()?;
+        streams.map(|[stdout, stderr]| Output { status, stdout, stderr })
+    };
+    unblocked(move || run().map_err(|error| Error::file("run", &program, &error))).await
 }
 
-fn connect(child: &mut Child, input: Vec<u8>, sender: &Sender<Event>) -> io::Result<()> {
-    let (Some(mut stdin), Some(stdout), Some(stderr)) = (child.stdin.take(), child.stdout.take(), child.stderr.take())
-    else {
-        unreachable!("all streams are pipes")
-    };
+fn connect(child: &mut Child, stderr: UnixStream, input: Vec<u8>, sender: &Sender<Event>) -> io::Result<()> {
+    let (mut stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("both streams are pipes");
     let pipes: [Box<dyn Read + Send>; 2] = [Box::new(stdout), Box::new(stderr)];
     for (stream, mut pipe) in pipes.into_iter().enumerate() {
         let (sender, mut bytes) = (sender.clone(), Vec::new());
@@ -87,13 +102,13 @@ mod tests {
 
     #[test]
     fn input_and_output_may_exceed_a_pipe() {
-        let ran = crate::block_on(output(Command::new("cat"), vec![7; 1 << 20], Duration::from_secs(60)));
+        let ran = crate::block_on(output(tethered("cat"), vec![7; 1 << 20], Duration::from_secs(60)));
         assert_eq!(ran.unwrap().stdout.len(), 1 << 20);
     }
 
     #[test]
     fn a_command_ends_at_its_deadline() {
-        let mut sleep = Command::new("sleep");
+        let mut sleep = tethered("sleep");
         sleep.arg("1000");
         let error = crate::block_on(output(sleep, Vec::new(), Duration::ZERO)).unwrap_err();
         assert!(error.to_string().contains("did not finish"), "{error}");

@@ -64,7 +64,7 @@ impl Product {
     pub(super) fn choose(&self, programs: Vec<PathBuf>, versions: Versions, help: &str) -> Result<(PathBuf, u32)> {
         let mut others = String::new();
         for program in programs {
-            let problem = match ask(Command::new(&program), "--version").map(|text| major(&text)) {
+            let problem = match ask(blocking::tethered(&program), "--version").map(|text| major(&text)) {
                 Ok(Some(major)) if versions.contains(major) => return Ok((program, major)),
                 Ok(Some(major)) => format!("has version {major}"),
                 Ok(None) => "prints no version".to_owned(),
@@ -84,7 +84,7 @@ impl Product {
     }
 }
 
-/// Runs a command with one more argument, and returns its output. It blocks, so only shared functions call it.
+/// Returns the output of a tethered command with one more argument. It blocks, so only shared functions call it.
 pub(super) fn ask(mut command: Command, argument: &str) -> Result<String> {
     command.arg(argument).current_dir("/").env("LC_ALL", "C");
     let output = crate::block_on(blocking::output(command, Vec::new(), Duration::from_secs(60)))?;

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::name;
 use super::psql::{self, Psql};
 use crate::servers::error::Error;
+use crate::servers::hold::Hold;
 
 /// The time limit of a drop, which no limit of a test covers.
 const DROP_LIMIT: Duration = Duration::from_secs(60);
@@ -20,7 +21,8 @@ const DROP_LIMIT: Duration = Duration::from_secs(60);
 /// has passed, the database is dropped, even if it has connections. The report of a failed test names it.
 ///
 /// To use one database in several tests, return it from a [shared function](crate::shared). It also stays if this value
-/// outlives its test in a static; a pool alone does not keep it. On an existing server, nothing drops it then.
+/// outlives its test in a static, and that test has not serialized it. On an existing server, nothing drops it then. A
+/// pool alone does not keep it.
 ///
 /// `Debug` hides the password, but the serialized form has it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -29,7 +31,8 @@ pub struct Database {
     server: Psql,
     name: String,
     url: String,
-    /// Whether the database stays after a failure. The `Arc` counts the handles in the process that has created it.
+    hold: Hold,
+    /// Whether the database stays after a failure. Only the process that has created it knows that.
     #[serde(skip)]
     is_evidence: Option<Arc<AtomicBool>>,
 }
@@ -38,7 +41,7 @@ impl Database {
     pub(super) async fn create(server: &Psql, template: Option<&str>) -> Result<Self, Error> {
         let name = name::of_test(&crate::test_name());
         let (url, is_evidence) = (server.url.with_database(&name), Some(Arc::new(AtomicBool::new(true))));
-        let database = Self { server: server.clone(), name, url: url.complete(), is_evidence };
+        let database = Self { server: server.clone(), name, url: url.complete(), hold: Hold::default(), is_evidence };
         // This comes first, because the test may end while the server creates the database.
         let last = database.clone();
         crate::at_end(move |has_passed| last.end(has_passed));
@@ -49,19 +52,16 @@ impl Database {
     }
 
     fn end(self, has_passed: bool) {
-        let Self { server, name, is_evidence, .. } = self;
-        let dropped = match is_evidence.and_then(Arc::into_inner).map(AtomicBool::into_inner) {
-            Some(true) | None if !has_passed => return,
-            // A template ends with the run's server.
-            Some(false) if !server.is_existing => return,
-            None => {
-                Err(Error::new("a handle to it has outlived its test; return it from a `#[peer::shared]` function"))
-            }
-            Some(_) => {
-                let script = format!("{} DROP DATABASE IF EXISTS {name};", close(&name));
-                crate::block_on(psql::run(server.command(), script.into(), DROP_LIMIT))
-            }
-        };
+        let Self { server, name, hold, is_evidence, .. } = self;
+        let is_evidence = is_evidence.is_some_and(|it| it.load(Ordering::Relaxed));
+        // A template on the run's server ends with that server.
+        let is_due = if is_evidence { has_passed } else { server.is_existing };
+        if !is_due {
+            return;
+        }
+        let script = format!("{} DROP DATABASE IF EXISTS {name};", close(&name));
+        let dropped =
+            hold.release().and_then(|()| crate::block_on(psql::run(server.command(), script.into(), DROP_LIMIT)));
         if let (Err(error), true) = (dropped, server.is_existing) {
             error.below(format!("the database `{name}` stays on {}", server.url)).print();
         }

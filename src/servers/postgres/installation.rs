@@ -4,10 +4,10 @@ use std::ffi::OsString;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use serde::{Deserialize, Serialize};
 
+use crate::servers::blocking::tethered;
 use crate::servers::error::Error;
 use crate::servers::programs::{Product, ask};
 use crate::servers::versions::Versions;
@@ -78,7 +78,7 @@ pub(super) async fn find_postgres(versions: Versions) -> Result<Installation, Er
     let Err(error) = try_as(user, &postgres) else {
         return Ok(Installation { user: Some(user.to_owned()), ..installation });
     };
-    let mut unshare = Command::new("unshare");
+    let mut unshare = tethered("unshare");
     unshare.args(UNSHARE).arg(&postgres);
     if ask(unshare, "--version").is_ok() {
         return Ok(Installation { unshares: true, ..installation });
@@ -96,13 +96,13 @@ pub(super) fn find_psql() -> Result<PathBuf, Error> {
 }
 
 fn id(flag: &str, user: &str) -> Result<u32, Error> {
-    let mut id = Command::new("id");
+    let mut id = tethered("id");
     id.arg(flag).env("PATH", format!("{}:/usr/bin:/bin", std::env::var("PATH").unwrap_or_default()));
     ask(id, user)?.parse().map_err(|_| Error::new(format!("`id {flag} {user}` prints no number")))
 }
 
 fn try_as(user: &str, postgres: &Path) -> Result<String, Error> {
-    let mut command = Command::new(postgres);
+    let mut command = tethered(postgres);
     command.uid(id("-u", user)?).gid(id("-g", user)?);
     ask(command, "--version")
 }

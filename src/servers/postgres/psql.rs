@@ -31,18 +31,16 @@ impl Psql {
     }
 
     pub(super) fn command(&self) -> Command {
-        let (mut command, mut url) = (Command::new(&self.program), self.url.clone());
+        let (mut command, url) = (blocking::tethered(&self.program), &self.url);
         for name in ignored_variables() {
             command.env_remove(name);
         }
         command.envs([("LC_ALL", "C"), ("PGCLIENTENCODING", "UTF8"), ("PGCONNECT_TIMEOUT", "60")]);
         if !self.is_existing {
             command.env("PGGSSENCMODE", "disable");
-            // Ends `psql` if its test is killed while the network is cut.
-            url.query.push("keepalives_idle=10&keepalives_interval=10".to_owned());
         }
         command.args(["--no-psqlrc", "--no-password", "--quiet", "--no-align", "--tuples-only", "--file=-"]);
-        command.args(["--set=ON_ERROR_STOP=1", &format!("--dbname={url}")]).env("PGPASSWORD", url.password);
+        command.args(["--set=ON_ERROR_STOP=1", &format!("--dbname={url}")]).env("PGPASSWORD", &url.password);
         command
     }
 }

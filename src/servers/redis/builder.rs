@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::handles::{RedisDatabase, RedisServer};
 use super::lease::{Lease, URL};
 use crate::servers::error::Error;
+use crate::servers::hold::Hold;
 use crate::servers::launch::{Edits, launch};
 use crate::servers::programs::Product;
 use crate::servers::settings::{Settings, refuse_for_existing};
@@ -83,12 +84,12 @@ impl Redis {
     pub async fn database(self) -> Result<RedisDatabase, Error> {
         let Some(server) = Url::of_variable(URL, &["redis", "valkey"], 6379)? else {
             let (peer, url) = self.launch(StartOptions::new(), &[]).await?;
-            return Ok(RedisDatabase::new(url, Arc::new(peer)));
+            return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
         };
         let options = [("setting", !self.settings.all().is_empty()), ("options", !self.edits.0.is_empty())];
         refuse_for_existing(URL, &options)?;
-        let lease = Lease::for_test(server, self.versions).await?;
-        Ok(RedisDatabase::new(lease.url.clone(), lease))
+        let (url, hold) = Lease::for_test(server, self.versions).await?;
+        Ok(RedisDatabase::new(url, hold, None))
     }
 
     /// Starts a server for the calling test alone, even if `PEER_REDIS_URL` is set.

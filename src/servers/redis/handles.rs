@@ -1,7 +1,6 @@
 //! The values through which a test uses Redis.
 
 use std::fmt;
-use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,6 +8,7 @@ use super::connection::Connection;
 use crate::Peer;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::Error;
+use crate::servers::hold::Hold;
 use crate::servers::launch::stands_for_peer;
 use crate::servers::url::Url;
 
@@ -20,14 +20,15 @@ use crate::servers::url::Url;
 pub struct RedisDatabase {
     parts: Url,
     url: String,
-    /// The peer or the lease, so that the end of the test can tell whether a static still uses it.
+    hold: Hold,
+    /// The server of a plain test outlives that test if a static has its peer.
     #[serde(skip)]
-    _held: Option<Arc<dyn Send + Sync>>,
+    _peer: Option<Peer>,
 }
 
 impl RedisDatabase {
-    pub(super) fn new(parts: Url, held: Arc<dyn Send + Sync>) -> Self {
-        Self { url: parts.complete(), parts, _held: Some(held) }
+    pub(super) fn new(parts: Url, hold: Hold, peer: Option<Peer>) -> Self {
+        Self { url: parts.complete(), parts, hold, _peer: peer }
     }
 
     /// Returns the URL for a client, such as `redis://127.0.0.1:20000/0`.
@@ -77,7 +78,7 @@ stands_for_peer!(RedisServer);
 
 impl RedisServer {
     pub(super) fn new(peer: Peer, parts: Url) -> Self {
-        Self { peer, database: RedisDatabase { url: parts.complete(), parts, _held: None } }
+        Self { peer, database: RedisDatabase::new(parts, Hold::default(), None) }
     }
 
     /// Returns the URL of database 0. A restart does not change it.

@@ -4,25 +4,25 @@
 //! least the later one sees both, and withdraws. A subscription needs no key, ends with its process, and is exempt from
 //! the server's idle time-out.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::connection::Connection;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::{Error, Result};
+use crate::servers::hold::Hold;
 use crate::servers::url::Url;
 use crate::servers::versions::{Versions, major};
 
 pub(super) const URL: &str = "PEER_REDIS_URL";
 
 pub(super) struct Lease {
-    pub(super) url: Url,
+    url: Url,
     subscriber: Connection,
 }
 
 impl Lease {
     /// Waits for a database, which is flushed and released when the caller's test ends.
-    pub(super) async fn for_test(server: Url, versions: Versions) -> Result<Arc<Self>> {
+    pub(super) async fn for_test(server: Url, versions: Versions) -> Result<(Url, Hold)> {
         let look = || {
             let server = server.clone();
             async move {
@@ -31,15 +31,12 @@ impl Lease {
                 taken.map(|taken| (taken,)).ok_or(format!("all empty databases of `{URL}` are in use"))
             }
         };
-        let lease = Arc::new(crate::eventually(Duration::from_secs(600), look).await?.0?);
-        crate::comment(format!("database: {}", lease.url));
-        let last = Arc::clone(&lease);
-        crate::at_end(move |_| {
-            let headline = format!("the keys of {} stay", last.url);
-            let last = Arc::into_inner(last).ok_or_else(|| Error::new("a handle to it has outlived its test"));
-            last.and_then(Self::flush).unwrap_or_else(|error| error.below(headline).print());
-        });
-        Ok(lease)
+        let lease = crate::eventually(Duration::from_secs(600), look).await?.0?;
+        let (url, hold) = (lease.url.clone(), Hold::default());
+        crate::comment(format!("database: {url}"));
+        let (last, headline) = (hold.clone(), format!("the keys of {url} stay"));
+        crate::at_end(move |_| lease.end(last).unwrap_or_else(|error| error.below(headline).print()));
+        Ok((url, hold))
     }
 
     /// Returns `None` if a database may become free.
@@ -76,7 +73,12 @@ impl Lease {
         )))
     }
 
-    fn flush(mut self) -> Result {
+    fn end(mut self, hold: Hold) -> Result {
+        if let Err(error) = hold.release() {
+            // The lease lasts until the process exits.
+            std::mem::forget(self.subscriber);
+            return Err(error);
+        }
         let mut connection = Connection::open(&self.url)?;
         // If the subscription has ended, the database may belong to another test.
         self.subscriber.command(&["PING"])?;
