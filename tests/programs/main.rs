@@ -15,6 +15,7 @@ mod redis;
 mod releases;
 mod sbin;
 mod schema;
+mod servers;
 mod tools;
 mod users;
 

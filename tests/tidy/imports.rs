@@ -49,7 +49,7 @@ pub(crate) fn upward() -> Violations {
 
 pub(crate) fn cycles() -> Violations {
     let mut violations = Violations::default();
-    for folder in libraries() {
+    for folder in libraries().into_iter().chain(["src/".to_owned()]) {
         add_cycles(&imports(&folder), &mut violations);
     }
     violations

@@ -8,6 +8,7 @@ mod map;
 mod modules;
 mod package;
 mod procfs;
+mod servers;
 mod source;
 mod variables;
 
@@ -19,6 +20,11 @@ fn imports_follow_the_layers() {
 #[test]
 fn imports_form_no_cycle() {
     imports::cycles().none();
+}
+
+#[test]
+fn the_servers_use_only_the_public_api() {
+    servers::private_items().none();
 }
 
 #[test]

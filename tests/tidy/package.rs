@@ -135,8 +135,8 @@ pub(crate) fn rust_versions() -> Violations {
     violations
 }
 
-/// Finds the dependencies of `peer-runtime` whose features change with `faults` or `junit`. Cargo would build them again,
-/// and the runtime with them.
+/// Finds the dependencies of `peer-runtime` whose features change with `faults`, `junit` or `servers`. Cargo would
+/// build them again, and the runtime with them.
 pub(crate) fn rebuilt_for_features() -> Violations {
     let mut violations = Violations::default();
     let tree = |arguments: &[&str]| {
@@ -145,7 +145,7 @@ pub(crate) fn rebuilt_for_features() -> Violations {
         cargo(&all).unwrap_or_else(|error| panic!("{error}")).replace(" (*)", "")
     };
     let (runtime, default) = (tree(&["-p", "peer-runtime", "--features", "stacks"]), tree(&["-p", "peer"]));
-    for line in tree(&["-p", "peer", "--features", "faults,junit"]).lines().collect::<BTreeSet<_>>() {
+    for line in tree(&["-p", "peer", "--features", "faults,junit,servers"]).lines().collect::<BTreeSet<_>>() {
         let (package, features) = line.split_once('|').expect("the line has the format");
         if runtime.contains(&format!("{package}|")) && !default.lines().any(|known| known == line) {
             violations.add(
