@@ -23,6 +23,7 @@
 
 mod blocking;
 mod error;
+mod flat;
 mod hold;
 mod launch;
 mod postgres;

@@ -4,15 +4,15 @@
 
 use std::ffi::OsStr;
 use std::io::{self, Read, Write};
+use std::net::Shutdown;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::mpsc::{self, Receiver, Sender};
+use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use tokio::sync::oneshot;
 
 use super::error::{Error, Result};
 
@@ -23,23 +23,18 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> io::Result<()> {
 }
 
 pub(super) async fn unblocked<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
-    let (sender, result) = tokio::sync::oneshot::channel();
+    let (sender, result) = oneshot::channel();
     spawn(move || drop(sender.send(work()))).map_err(|error| Error::new(format!("cannot start a thread: {error}")))?;
     result.await.map_err(|_| Error::new("a thread of `peer::servers` has panicked"))?
 }
 
-enum Event {
-    /// Standard output (0) or standard error (1) has ended.
-    Read(usize, io::Result<Vec<u8>>),
-    Cancelled,
-}
+/// Our side of the standard error of a [`tethered`] command. Its drop kills the command.
+struct Tether(UnixStream);
 
-struct CancelOnDrop(Sender<Event>);
-
-impl Drop for CancelOnDrop {
+impl Drop for Tether {
     fn drop(&mut self) {
-        // Fails if the command has already ended.
-        let _ = self.0.send(Event::Cancelled);
+        // May fail if the command has ended.
+        let _ = self.0.shutdown(Shutdown::Write);
     }
 }
 
@@ -54,46 +49,40 @@ pub(super) fn tethered(program: impl AsRef<OsStr>) -> Command {
 
 /// Runs a [`tethered`] command to its end. Kills it after `limit`, or if the future is dropped.
 pub(super) async fn output(mut command: Command, input: Vec<u8>, limit: Duration) -> Result<Output> {
-    let (sender, events) = mpsc::channel();
-    let _cancel = CancelOnDrop(sender.clone());
     let program = PathBuf::from(command.get_args().nth(2).unwrap_or_default());
-    let run = move || {
-        let (stderr, theirs) = UnixStream::pair()?;
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(OwnedFd::from(theirs)).spawn()?;
-        // It still has the child's side of the socket.
-        drop(command);
-        let streams = connect(&mut child, stderr, input, &sender).and_then(|()| collect(&events, limit));
-        if streams.is_err() {
-            // Fails if the group has just ended.
-            let _ = kill_process_group(Pid::from_child(&child), Signal::KILL);
-        }
-        let status = child.wait()?;
-        streams.map(|[stdout, stderr]| Output { status, stdout, stderr })
-    };
-    unblocked(move || run().map_err(|error| Error::file("run", &program, &error))).await
+    let failed = move |error| Error::file("run", &program, &error);
+    let (ours, theirs) = UnixStream::pair().map_err(&failed)?;
+    let _cancel = Tether(ours.try_clone().map_err(&failed)?);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(OwnedFd::from(theirs));
+    unblocked(move || run(command, Tether(ours), input, limit).map_err(&failed)).await
 }
 
-fn connect(child: &mut Child, stderr: UnixStream, input: Vec<u8>, sender: &Sender<Event>) -> io::Result<()> {
-    let (mut stdin, stdout) = child.stdin.take().zip(child.stdout.take()).expect("both streams are pipes");
-    let pipes: [Box<dyn Read + Send>; 2] = [Box::new(stdout), Box::new(stderr)];
-    for (stream, mut pipe) in pipes.into_iter().enumerate() {
-        let (sender, mut bytes) = (sender.clone(), Vec::new());
-        spawn(move || drop(sender.send(Event::Read(stream, pipe.read_to_end(&mut bytes).map(|_| bytes)))))?;
-    }
+fn run(mut command: Command, tether: Tether, input: Vec<u8>, limit: Duration) -> io::Result<Output> {
+    tether.0.set_read_timeout(Some(limit))?;
+    let mut child = command.spawn()?;
+    // It still has the child's side of the socket.
+    drop(command);
+    let (mut stdin, (sender, stderr)) = (child.stdin.take().expect("it is a pipe"), oneshot::channel());
     // If the command stops reading, its exit status tells why.
-    spawn(move || drop(stdin.write_all(&input)))
+    spawn(move || drop(stdin.write_all(&input)))?;
+    spawn(move || drop(sender.send(watch(tether, limit))))?;
+    let output = child.wait_with_output()?;
+    Ok(Output { stderr: crate::block_on(stderr).map_err(|_| io::ErrorKind::BrokenPipe)??, ..output })
 }
 
-fn collect(events: &Receiver<Event>, limit: Duration) -> io::Result<[Vec<u8>; 2]> {
-    let (begin, mut streams) = (Instant::now(), [Vec::new(), Vec::new()]);
-    for _ in 0..2 {
-        match events.recv_timeout(limit.saturating_sub(begin.elapsed())) {
-            Ok(Event::Read(stream, bytes)) => streams[stream] = bytes?,
-            Ok(Event::Cancelled) => return Err(io::ErrorKind::Interrupted.into()),
-            Err(_) => return Err(io::Error::other(format!("it did not finish within {limit:?}"))),
+/// Reads standard error until it ends or the time is up.
+fn watch(mut tether: Tether, limit: Duration) -> io::Result<Vec<u8>> {
+    let (begin, mut bytes, mut buffer) = (Instant::now(), Vec::new(), [0; 4096]);
+    while begin.elapsed() < limit {
+        match tether.0.read(&mut buffer) {
+            Ok(0) => return Ok(bytes),
+            Ok(length) => bytes.extend_from_slice(&buffer[..length]),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
+            Err(error) => return Err(error),
         }
     }
-    Ok(streams)
+    Err(io::Error::other(format!("it did not finish within {limit:?}")))
 }
 
 #[cfg(test)]
@@ -110,7 +99,7 @@ mod tests {
     fn a_command_ends_at_its_deadline() {
         let mut sleep = tethered("sleep");
         sleep.arg("1000");
-        let error = crate::block_on(output(sleep, Vec::new(), Duration::ZERO)).unwrap_err();
+        let error = crate::block_on(output(sleep, Vec::new(), Duration::from_millis(1))).unwrap_err();
         assert!(error.to_string().contains("did not finish"), "{error}");
     }
 }

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-
 use super::error::{Error, Result};
+use super::flat::{Fields, Flat};
 
 /// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared function never drops
 /// its result, but its database must end with the run.
@@ -24,15 +23,12 @@ impl Hold {
     }
 }
 
-impl Serialize for Hold {
-    fn serialize<S: Serializer>(&self, serializer: S) -> std::result::Result<S::Ok, S::Error> {
+impl Flat for Hold {
+    fn write(&self, _: &mut Vec<String>) {
         self.is_serialized.store(true, Ordering::Relaxed);
-        serializer.serialize_unit()
     }
-}
 
-impl<'de> Deserialize<'de> for Hold {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> std::result::Result<Self, D::Error> {
-        <()>::deserialize(deserializer).map(|()| Self::default())
+    fn read(_: &mut Fields) -> Option<Self> {
+        Some(Self::default())
     }
 }

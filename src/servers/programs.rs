@@ -115,11 +115,11 @@ fn entries(directory: &Path, prefix: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
     for entry in directory.read_dir().into_iter().flatten().flatten() {
         if let Some(rest) = entry.file_name().to_string_lossy().strip_prefix(prefix) {
-            found.push((Reverse(major(rest)), entry.path()));
+            let key = (Reverse(major(rest)), entry.path());
+            found.insert(found.partition_point(|other| *other < key), key);
         }
     }
-    found.sort_unstable();
-    found.into_iter().map(|(_, path)| path).collect()
+    found.iter().map(|(_, path)| path.clone()).collect()
 }
 
 #[cfg(test)]

@@ -2,13 +2,14 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 use super::error::{Error, Result};
+use super::flat::flat;
 
 /// Sorted by name, so that the order of the calls does not decide which tests share a server.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default)]
 pub(super) struct Settings(Vec<(String, String)>);
+
+flat!(Settings: 0);
 
 impl Settings {
     pub(super) fn set(&mut self, name: &str, value: String) {

@@ -3,14 +3,13 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use serde::{Deserialize, Serialize};
-
 use super::error::{Error, Result};
+use super::flat::flat;
 
 const ENCODE: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
 /// All parts except `query` are decoded. A missing part is empty.
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Default)]
 pub(super) struct Url {
     scheme: String,
     pub(super) user: String,
@@ -20,6 +19,8 @@ pub(super) struct Url {
     pub(super) database: String,
     pub(super) query: Vec<String>,
 }
+
+flat!(Url: scheme, user, password, host, port, database, query);
 
 impl Url {
     pub(super) fn new(scheme: &str, address: SocketAddr) -> Self {

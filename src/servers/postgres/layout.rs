@@ -55,11 +55,11 @@ fn ordered(names: &[String]) -> Vec<&str> {
         // `U1` undoes `V1` in Flyway. In refinery, it is a migration with a number of its own.
         if !name.starts_with('U') || own.is_empty() || !names.iter().any(|it| it.starts_with('V') && number(it) == own)
         {
-            keys.push((own.is_empty(), own, name.as_str()));
+            let key = (own.is_empty(), own, name.as_str());
+            keys.insert(keys.partition_point(|other| *other < key), key);
         }
     }
-    keys.sort_unstable();
-    keys.into_iter().map(|(.., name)| name).collect()
+    keys.iter().map(|(.., name)| *name).collect()
 }
 
 /// The parts of the number with which a name begins.

@@ -4,18 +4,17 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
 use super::installation::ignored_variables;
 use crate::servers::blocking;
 use crate::servers::error::{Error, Result};
+use crate::servers::flat::flat;
 use crate::servers::url::Url;
 
 /// The time limit of a script. That of the test usually ends it earlier.
 pub(super) const LIMIT: Duration = Duration::from_secs(600);
 
 /// The way to one database of a server.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone)]
 pub(super) struct Psql {
     pub(super) program: PathBuf,
     pub(super) url: Url,
@@ -24,6 +23,8 @@ pub(super) struct Psql {
     /// Whether the server is the user's, and outlives the run.
     pub(super) is_existing: bool,
 }
+
+flat!(Psql: program, url, version, is_existing);
 
 impl Psql {
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
