@@ -50,7 +50,7 @@ impl Run {
     /// process there has started a run of its own. So has a keeper, which would end the run's servers with its peer.
     fn of_cargo() -> Option<Self> {
         let own = processes::arguments(std::process::id()).into_iter().next()?;
-        let wraps = |words: Vec<Vec<u8>>| words.contains(&own) && !words.contains(&KEEPER.into());
+        let wraps = |words: Vec<Vec<u8>>| words.iter().skip(1).any(|it| *it == own) && !words.contains(&KEEPER.into());
         let is_wrapper = |pid| processes::name(pid) == "rustdoc" || wraps(processes::arguments(pid));
         let pid = ancestors().find(|pid| !is_wrapper(*pid)).filter(|pid| is_runner(*pid))?;
         Some(Self { pid, id: format!("{pid} {:?}", processes::start_time(pid)) })
