@@ -4,13 +4,6 @@ use peer::prelude::*;
 use support::runs::lines_with;
 use support::*;
 
-/// Like `driven!`. With the path spelled as cargo does, the copy would join this run, which prints each line only once.
-fn in_own_run(test: &str) -> std::process::Command {
-    let mut copy = command(format!("/.{}", std::env::current_exe().unwrap().display()));
-    copy.args(["--ignored", "--exact", &support::test_name(module_path!(), test)]);
-    copy
-}
-
 #[test]
 #[ignore = "another test runs it"]
 fn driven_without_peers() {
@@ -20,7 +13,7 @@ fn driven_without_peers() {
 #[test]
 fn each_idle_variable_gets_a_line_without_its_value_and_fails_no_strict_run() {
     let idle = ["PEER_CAMPAIN", "PEER_NEMESIS", "PEER_CRASH_STATE", "PEER_PLACEMENT_ARGS"];
-    let mut test = in_own_run("driven_without_peers");
+    let mut test = driven!("driven_without_peers");
     test.envs(idle.map(|name| (name, "secret"))).env_remove("PEER_PLACEMENT");
     let ran = run(test.envs([("PEER_ID", "secret"), ("PEER_STRICT", "1"), ("PEER_CAMPAIGN", "1")])).passed();
     for part in idle.into_iter().chain(["means one second", "did not use PEER_CAMPAIGN"]) {
@@ -51,7 +44,7 @@ fn a_use_by_another_process_of_the_run_prevents_the_line() {
         ("driven_with_a_shared_node", "wanted", [0, 0]),
     ] {
         let variables = [("PEER_ID", "secret"), ("PEER_PLACEMENT", "here"), ("PEER_DEBUG", node)];
-        let ran = run(in_own_run(test).envs(variables)).passed();
+        let ran = run(driven!(test).envs(variables)).passed();
         let lines = ["PEER_PLACEMENT", "PEER_DEBUG"].map(|name| lines_with(&ran.stderr, &["did not use", name]).len());
         assert_eq!(lines, expected, "{}", ran.stderr);
     }
@@ -59,7 +52,6 @@ fn a_use_by_another_process_of_the_run_prevents_the_line() {
 
 #[test]
 fn the_variable_of_a_server_gets_a_line_only_without_its_feature() {
-    let ran =
-        run(in_own_run("driven_without_peers").envs([("PEER_ID", "secret"), ("PEER_POSTGRES_BIN", "bin")])).passed();
+    let ran = run(driven!("driven_without_peers").envs([("PEER_ID", "secret"), ("PEER_POSTGRES_BIN", "bin")])).passed();
     assert_eq!(ran.stderr.contains("without the feature `servers`"), !cfg!(feature = "servers"), "{}", ran.stderr);
 }

@@ -19,8 +19,8 @@ const OPERATION: &str = "starting a cluster";
 /// network if there is one. `options` is called at once for each [`Member`], in rank order. The members then boot
 /// concurrently when the future is polled, so each may wait for the others before it is ready.
 ///
-/// Reports call the members `cluster[0]`, `cluster[1]` and so on, and those of a second cluster `cluster2[0]`. This
-/// function reserves no slots: the `weight` of a test does that.
+/// Unless they have a `name`, reports call the members `cluster[0]`, `cluster[1]` and so on, and those of a second cluster
+/// `cluster2[0]`. This function reserves no slots: the `weight` of a test does that.
 ///
 /// # Errors
 /// If `options` fails, no member starts. Otherwise, the error is that of the first start that fails. The members that
@@ -56,7 +56,7 @@ fn plan(
     let boot = |member: &Member| {
         let label = format!("{name}[{}]", member.rank());
         let mut options = member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
-        options.label = Some(label.into());
+        options.label = options.name.is_none().then(|| label.into());
         Ok(Boot::Pending(scope::ct_peer(&name, options)))
     };
     Member::plan(count, ports, &scope)?.iter().map(boot).collect()

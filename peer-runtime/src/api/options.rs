@@ -71,7 +71,8 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
-    pub(crate) name: Option<String>,
+    #[doc(hidden)]
+    pub name: Option<String>,
     pub(crate) longnames: Option<bool>,
     pub(crate) host: Option<String>,
     pub(crate) peer_down: Option<PeerDown>,

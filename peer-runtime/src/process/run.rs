@@ -3,7 +3,6 @@
 use std::sync::OnceLock;
 
 use peer_base::util::setting;
-use peer_keeper::wire::KEEPER;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -47,11 +46,14 @@ impl Run {
     }
 
     /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo and the test. Any other
-    /// process there has started a run of its own. So has a keeper, which would end the run's servers with its peer.
+    /// process there has started a run of its own.
     fn of_cargo() -> Option<Self> {
         let own = processes::arguments(std::process::id()).into_iter().next()?;
-        let wraps = |words: Vec<Vec<u8>>| words.iter().skip(1).any(|it| *it == own) && !words.contains(&KEEPER.into());
-        let is_wrapper = |pid| processes::name(pid) == "rustdoc" || wraps(processes::arguments(pid));
+        // The executable of merged doctests starts itself for each of them.
+        let is_wrapper = |pid| {
+            matches!(&*processes::name(pid), "rustdoc" | "rust_out")
+                || processes::arguments(pid).iter().skip(1).any(|it| *it == own)
+        };
         let pid = ancestors().find(|pid| !is_wrapper(*pid)).filter(|pid| is_runner(*pid))?;
         Some(Self { pid, id: format!("{pid} {:?}", processes::start_time(pid)) })
     }
