@@ -92,5 +92,6 @@ pub use line_wait::{LinePattern, LineWait};
 pub use restart::{restart_process, run_each};
 pub(crate) use scoped_names::ScopedNames;
 pub(crate) use send::post;
+pub use surroundings::move_to_annex;
 
 pub use self::peer::Peer;

@@ -10,7 +10,7 @@ mod segments;
 pub mod slots;
 pub mod user_dir;
 
-pub use annex::is_moved_dir;
+pub use annex::{is_annex, is_moved_dir};
 use ports::Ports;
 use priv_dir::PrivDir;
 pub use priv_dir_name::base;

@@ -116,25 +116,95 @@ async fn the_files_of_another_user_stay_only_after_a_failure() -> peer::Result {
 }
 
 #[peer_test(timetrap = "5m")]
-fn the_directories_of_old_runs_are_pruned() -> peer::Result {
+async fn the_directories_of_old_runs_are_pruned() -> peer::Result {
     if let Ok(end) = std::env::var(END) {
-        println!("directory={}", priv_dir()?.display());
+        let directory = match &*end {
+            "node" => ct_peer!().await?.call(directory_of_scope, ()).await?,
+            _ => priv_dir()?,
+        };
+        println!("directory={}", directory.display());
+        end_as(if end == "node" { "kill" } else { &end });
+        return Ok(());
+    }
+    let place = Folder::new();
+    if rustix::fs::setxattr(place.path(""), "user.test", b"1", rustix::fs::XattrFlags::empty()).is_err() {
+        peer::skip("the temporary directory has no extended attributes");
+    }
+    // Outside cargo's target directory, an executable has its directories in `TMPDIR`.
+    run(command("cp").arg(std::env::current_exe()?).arg(place.path("subject"))).passed();
+    let leave_with = |end, keep| {
+        let mut subject = command(place.path("subject"));
+        subject.args(["leftovers::the_directories_of_old_runs_are_pruned", "--exact", "--nocapture"]);
+        without_harness(&mut subject).current_dir(place.path("")).env("TMPDIR", place.path(""));
+        let directory = PathBuf::from(told(&run(subject.env(END, end).env("PEER_KEEP_DIRS", keep)), "directory"));
+        assert!(directory.starts_with(place.path("")), "{directory:?}");
+        directory
+    };
+    let leave = |end| leave_with(end, "0");
+    let age = |path: &Path| File::open(path)?.set_modified(SystemTime::UNIX_EPOCH);
+    let (old, to_rename, recent) = (["fail", "kill", "node"].map(leave), leave("fail"), ["kill"; 9].map(leave));
+    let spared =
+        [to_rename.with_extension("saved"), to_rename.clone(), leave_with("pass", "1"), leave_with("node", "1")];
+    fs::rename(&to_rename, &spared[0])?;
+    fs::create_dir(&to_rename)?;
+    old.iter().chain(&spared).try_for_each(|path| age(path))?;
+    leave_with("fail", "1");
+    assert!(old.iter().all(|path| path.exists()), "{old:?}");
+    let last = leave("fail");
+    assert!(!old.iter().any(|path| path.exists()), "{old:?}");
+    for path in spared.iter().chain(&recent).chain([&last]) {
+        assert!(path.exists(), "{path:?} was pruned");
+    }
+    Ok(())
+}
+
+#[remote]
+fn directory_of_scope() -> PathBuf {
+    priv_dir().unwrap().parent().unwrap().to_owned()
+}
+
+#[peer_test(timetrap = "5m")]
+async fn a_later_scope_removes_the_tmp_of_an_origin_without_a_keeper() -> peer::Result {
+    let said = output(shell("echo $PPID $TMPDIR").own_tmp(true)).await?;
+    let (keeper, own) = said.split_once(' ').unwrap();
+    if let Ok(end) = std::env::var(END) {
+        println!("tmp={own}");
+        signal("KILL", keeper.parse()?);
         end_as(&end);
         return Ok(());
     }
     let leave =
-        |end| PathBuf::from(told(&run(&mut subject("the_directories_of_old_runs_are_pruned", end)), "directory"));
-    let age = |path: &Path| File::open(path)?.set_modified(SystemTime::UNIX_EPOCH);
-    let (old, to_rename, recent) = (["fail", "kill"].map(leave), leave("fail"), ["kill"; 9].map(leave));
-    let spared = [to_rename.with_extension("saved"), to_rename.clone(), priv_dir()?];
-    fs::rename(&to_rename, &spared[0])?;
-    fs::create_dir(&to_rename)?;
-    old.iter().chain(&spared).try_for_each(|path| age(path))?;
-    let last = leave("fail");
-    assert!(!old.iter().any(|path| path.exists()), "{old:?}");
-    for path in spared.iter().chain(&recent).chain([&last]) {
-        assert!(fs::remove_dir_all(path).is_ok(), "{path:?} was pruned");
+        |end| told(&run(&mut subject("a_later_scope_removes_the_tmp_of_an_origin_without_a_keeper", end)), "tmp");
+    let [left, _] = ["kill", "pass"].map(leave);
+    // A parallel test may be the one that removes it.
+    eventually(PATIENCE, || async { !Path::new(&left).exists() }).await?;
+    assert!(Path::new(own).exists());
+    Ok(())
+}
+
+#[peer_test(timetrap = "5m")]
+async fn one_look_finds_the_segments_of_many_orphans() -> peer::Result {
+    if !Path::new("/proc/self/io").exists() {
+        peer::skip("the kernel does not count reads");
     }
+    // The child exits without reaping its 200 children, so the keeper inherits them all at once.
+    let script = r#"$| = 1; $keeper = getppid;
+        sub reads { open my $io, "/proc/$keeper/task/$keeper/io" or die; (join("", <$io>) =~ /syscr: (\d+)/)[0] }
+        $before = reads; pipe R, W;
+        unless ($child = fork) {
+            setpgrp;
+            for (1..200) { next if fork; print "segment=", 0 + shmget(0, 64, 0600), "\n" if $_ == 200; exit }
+            close W; <R>; exit;
+        }
+        close W; wait; 1 while kill 0, -$child;
+        print "reads=", reads() - $before, "\n""#;
+    let perl = shell(r#"LC_ALL=C exec "$0" -e "$1""#).arg(installed("perl", "perl-base")).arg(script);
+    if std::env::var(END).is_ok() {
+        println!("{}", output(perl).await?);
+        return Ok(());
+    }
+    let ran = run(&mut subject("one_look_finds_the_segments_of_many_orphans", "pass"));
+    assert!(told(&ran, "reads").parse::<u32>()? < 400 && !exists(&told(&ran, "segment")), "{}", ran.text());
     Ok(())
 }
 

@@ -6,6 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use peer::exploration::{Acks, CrashState, Exploration};
 use peer::prelude::*;
 use rustix::process::geteuid;
 use support::installed::installed;
@@ -126,6 +127,37 @@ mod as_root {
         output(step("echo 1 > rows")).await?;
         output(step("echo 2 >> $PWD/rows").user(4711)).await?;
         assert_eq!(output(step("echo 3 >> $PWD/rows; cat rows").user(4712)).await?, "1\n2\n3");
+        Ok(())
+    }
+
+    #[peer_test]
+    async fn the_directory_of_a_running_peer_does_not_move() -> peer::Result {
+        needs_root();
+        let options = shell("read line").input(Input::Fed).name(peer::random_name("db")).own_dir(true);
+        let running = ct_peer!(options.clone()).await?;
+        let directory = running.priv_dir()?;
+        says(refused(peer::start_link(options.user(4711))).await, &["has this name already"]);
+        assert_eq!(running.priv_dir()?, directory);
+        Ok(())
+    }
+
+    #[peer_test(timetrap = "5m")]
+    async fn a_user_reaches_each_crash_state_by_the_original_path() -> peer::Result {
+        needs_root();
+        let name = peer::random_name("db");
+        let step = |script| shell(script).name(&name).own_dir(true).user(4711);
+        let directory = output(step("pwd")).await?;
+        let server = step(r#"cd "$0"; echo ready; while read row; do echo $row >> rows; sync rows; echo stored; done"#);
+        let server = ct_peer!(server.arg(directory).disk(true).input(Input::Fed).ready(Ready::Line("ready"))).await?;
+        let store = async |server: &Peer| -> peer::Result {
+            server.input("1\n")?;
+            server.wait_for_line("stored").await?;
+            Ok(())
+        };
+        let check = async |state: CrashState<()>| store(&state.start().await?).await;
+        let exploration = Exploration::new(&server).budget(DEADLINE).check_timeout(DEADLINE);
+        let workload = async |acks: Acks<()>| store(&server).await.map(|()| acks.record(()));
+        assert!(exploration.run(workload, check).await?.checked() > 1);
         Ok(())
     }
 

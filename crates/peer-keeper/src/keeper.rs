@@ -76,11 +76,12 @@ fn begin(start: &Start, interceptor: Interceptor) -> io::Result<()> {
     let nice = raise_priority().map_err(with("getpriority"))?;
     let mut supervisor = Supervisor::new(OriginSocket::take_stdin()?, signals, orphans, nice, interceptor);
     let served = catch_unwind(AssertUnwindSafe(|| run(&mut supervisor, &handle, origin)));
+    let mut origin_goes_on = false;
     if let Err(error) = served.unwrap_or_else(|payload| Err(io::Error::other(panic::message(&*payload)))) {
         // Sending fails if the origin has already exited.
-        let _ = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() });
+        origin_goes_on = supervisor.socket.send(&FromKeeper::Unable { why: error.to_string() }).is_ok();
     }
-    supervisor.end_all();
+    supervisor.end_all(origin_goes_on);
     Ok(())
 }
 

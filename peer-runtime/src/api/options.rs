@@ -448,7 +448,8 @@ impl StartOptions {
     ///
     /// The directory is below the system's temporary directory, and never on a simulated [`disk`](Self::disk). Its path
     /// has room for a Unix socket. A [`restart`](crate::Peer::restart) keeps its files. It is removed when the scope
-    /// ends, also if the test has failed or was killed.
+    /// ends, also if the test has failed or was killed. If the origin's keeper is killed too, or the origin is a node,
+    /// it can stay until a later scope uses this option or [`user`](Self::user).
     ///
     /// The start fails with `is_bad_option` for a peer on another host, and if [`env`](Self::env) sets `TMPDIR`.
     pub fn own_tmp(mut self, own_tmp: bool) -> Self {
@@ -458,7 +459,10 @@ impl StartOptions {
     }
 
     /// Runs the peer and its [`Ready::Probe`] as the user with this name or number, for a server that refuses to run as
-    /// root. Default: the origin's user; naming that user changes nothing. OTP has no such option.
+    /// root. Default: the origin's user. OTP has no such option.
+    ///
+    /// Naming the origin's user needs no root, and changes no group, capability, variable or directory. It is still
+    /// refused for an Erlang node and for a peer on another host.
     ///
     /// The peer has the user's groups and no capabilities. `HOME`, `USER` and `LOGNAME` describe the user, unless
     /// [`env`](Self::env) sets them. A number without an account is also the peer's group, and sets no variable.
@@ -476,7 +480,8 @@ impl StartOptions {
     /// The user cannot enter the [`priv_dir`](crate::priv_dir) of the scope. So the peer's directory is below the
     /// system's temporary directory, and `<priv_dir>/<name>` is a link to it. [`Peer::priv_dir`](crate::Peer::priv_dir)
     /// returns a path that the user can reach. If the scope's directory is kept, the peer's directory takes the place of
-    /// the link. If the test is killed, it is removed. [`files`](Self::files) refuses to follow a link of the user to
+    /// the link; a file `<name>.incomplete` says why if some files could not be moved. If the test is killed, the peer's
+    /// directory is removed. [`files`](Self::files) refuses to follow a link of the user to
     /// what the user does not own.
     ///
     /// Without [`own_dir`](Self::own_dir), the peer inherits the origin's working directory, which its user may be unable

@@ -34,6 +34,7 @@ use super::link::Link;
 use super::location::Location;
 use super::peer::Peer;
 use super::readiness::{Readiness, port_holders};
+use super::resolve::name_in_use;
 use super::state_machine::Request;
 use super::{erlang, own_files, resolve, surroundings};
 use crate::api::options::{Connection, Exec, StartOptions, WaitBoot};
@@ -312,12 +313,6 @@ fn listen(connection: Connection, node: &str) -> Result<Option<Listener>, Error>
         Error::option("connection", format!("{connection:?}"), error)
             .hint("write `Connection::Tcp(0)` to use a free port")
     })
-}
-
-fn name_in_use(name: &str) -> Error {
-    let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
-    Error::new(ErrorKind::NameInUse, Operation::Start, what)
-        .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 
 async fn spawn(

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use peer_base::util::name;
-use peer_node::diag::error::Error;
+use peer_base::util::name::{self, Reservation};
+use peer_node::diag::error::{Error, ErrorKind, Operation};
 
 use super::handle::{Adopter, LaunchSpec};
 use super::kind::PeerKind;
@@ -38,7 +38,13 @@ pub(super) async fn first(
     if let Some(label) = &id.label {
         owner.event(&id.name, PeerEvent::Labelled(label));
     }
-    surroundings::make(&mut options, &id.name, owner.owned()).await?;
+    if options.account.is_some() {
+        // The directory must not move while another peer runs in it.
+        let reserved = location.as_ref().map_or_else(|| name.clone(), |location| location.qualify(&name));
+        let _reservation = Reservation::take(&reserved).map_err(|_| name_in_use(&name))?;
+        surroundings::move_to_annex(&id.name, owner.owned()).await?;
+    }
+    options.tmp_dir = if options.own_tmp { Some(surroundings::make_tmp(owner.owned()).await?) } else { None };
     if options.own_dir && options.on.is_none() {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
@@ -108,6 +114,12 @@ async fn checked(options: StartOptions, linked: bool) -> Result<(String, StartOp
     own_files::list(&options)?;
     options.name = Some(name.clone());
     Ok((name, options))
+}
+
+pub(super) fn name_in_use(name: &str) -> Error {
+    let what = format!("invalid option `name: \"{name}\"`: another node has this name already");
+    Error::new(ErrorKind::NameInUse, Operation::Start, what)
+        .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 
 fn repeatable(given: &StartOptions, options: &StartOptions) -> Arc<StartOptions> {

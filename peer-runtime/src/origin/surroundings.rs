@@ -2,31 +2,28 @@
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 
 use super::handle::LaunchSpec;
-use crate::api::options::StartOptions;
 use crate::os::{Credentials, foreign_tree, processes};
 use crate::process::client::{self, SpawnRequest};
 use crate::resources::Resources;
 
-/// Creates the directories of the peer `name` before its first start.
-pub(super) async fn make(options: &mut StartOptions, name: &str, resources: Arc<Resources>) -> Result<(), Error> {
-    let directory = &resources.priv_dir;
-    if options.own_tmp || options.account.is_some() {
-        client::remove_at_exit(directory.annex.plan().to_owned()).await;
-    }
-    if options.account.is_some() {
-        let usual = directory.make_at_usual_place(name)?;
-        directory.annex.take_in(&usual).map_err(|error| failed("user", directory.annex.plan(), &error))?;
-    }
-    let tmp = options.own_tmp.then(|| directory.annex.make_tmp()).transpose();
-    options.tmp_dir = tmp.map_err(|error| failed("own_tmp", directory.annex.plan(), &error))?;
-    Ok(())
+/// Creates the directory of the peer `name` if it is missing, and moves it to where another user can reach it.
+pub async fn move_to_annex(name: &str, resources: Arc<Resources>) -> Result<(), Error> {
+    let annex = &resources.priv_dir.annex;
+    client::remove_at_exit(annex.plan().to_owned()).await;
+    annex.take_in(&resources.priv_dir.make_at_usual_place(name)?).map_err(|error| failed("user", annex.plan(), &error))
+}
+
+pub(super) async fn make_tmp(resources: Arc<Resources>) -> Result<PathBuf, Error> {
+    let annex = &resources.priv_dir.annex;
+    client::remove_at_exit(annex.plan().to_owned()).await;
+    annex.make_tmp().map_err(|error| failed("own_tmp", annex.plan(), &error))
 }
 
 /// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is reserved.

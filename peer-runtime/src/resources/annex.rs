@@ -2,9 +2,11 @@
 //!
 //! Its path is short, and other users can pass through it, while the scope's directory is often below a closed home
 //! directory. It holds the directories of `own_tmp`, and those of the peers that run as another user. It is never kept.
+//!
+//! Its process holds a lock on it. If that process is killed together with its keeper, the next annex's creator removes it.
 
 use std::collections::HashMap;
-use std::fs::{self, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
@@ -14,7 +16,7 @@ use peer_base::util::mutex::Mutex;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
-use rustix::fs::Access;
+use rustix::fs::{Access, FlockOperation, flock};
 use rustix::process::geteuid;
 
 use super::priv_dir_name::DIRECTORY;
@@ -23,8 +25,8 @@ use crate::os::{directory, foreign_tree, secure_dir};
 const PREFIX: &str = "peer-tmp-";
 /// The length in bytes above which `TMPDIR` is passed over, to leave room for sockets.
 const LONGEST_BASE: usize = 48;
-/// Others can pass through the annex, but can neither list nor change it.
-const MODE: u32 = 0o711;
+/// Others can pass through the annex, but can neither list nor change it. The sticky bit says that it has been locked.
+const MODE: u32 = 0o1711;
 
 #[derive(Debug, Default)]
 pub(crate) struct Annex {
@@ -38,6 +40,7 @@ struct State {
     entries: usize,
     /// The directories of peers in the annex, by their usual place.
     moved: HashMap<PathBuf, PathBuf>,
+    lock: Option<File>,
     has_ended: bool,
 }
 
@@ -52,8 +55,11 @@ impl Annex {
         if state.has_ended {
             return Err(io::Error::other("the scope has ended"));
         }
-        if state.entries == 0 {
+        if state.lock.is_none() {
+            self.plan().parent().into_iter().for_each(sweep);
             secure_dir::create(self.plan())?;
+            // On a file system without locks, `sweep` gets no lock either.
+            let _ = flock(&*state.lock.insert(File::open(self.plan())?), FlockOperation::LockExclusive);
             fs::set_permissions(self.plan(), Permissions::from_mode(MODE))?;
         }
         state.entries += 1;
@@ -89,18 +95,31 @@ impl Annex {
     }
 
     /// Removes the annex. With `keep`, the directories of peers first return to their usual places.
-    pub(super) fn end(&self, keep: bool) -> io::Result<()> {
+    pub(super) fn end(&self, keep: bool) {
         let state = std::mem::replace(&mut *self.state.lock(), State { has_ended: true, ..State::default() });
-        let mut kept = Ok(());
         for (usual, path) in state.moved.iter().filter(|(usual, path)| keep && usual.is_symlink() && path.exists()) {
-            let why = |error| io::Error::other(format!("cannot keep the directory `{}`: {error}", usual.display()));
-            kept = kept.and(fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual)).map_err(why));
+            if let Err(error) = fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual)) {
+                // A full disk may have room only for the name of this file.
+                let _ =
+                    fs::write(format!("{}.incomplete", usual.display()), format!("cannot keep all files: {error}\n"));
+            }
         }
         if state.entries > 0 {
             // This can fail while the peers of an exiting program still run. The keeper then removes the rest.
             let _ = directory::remove(self.plan());
         }
-        kept
+    }
+}
+
+/// Removes this user's annexes whose processes are gone.
+fn sweep(base: &Path) {
+    let was_locked = |path: &Path| path.metadata().is_ok_and(|found| found.mode() & 0o1777 == MODE);
+    let is_free = |file: File| flock(file, FlockOperation::NonBlockingLockExclusive).is_ok();
+    for path in fs::read_dir(base).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        if is_annex(&path) && was_locked(&path) && File::open(&path).is_ok_and(is_free) {
+            // Another process may be removing the same annex.
+            let _ = directory::remove(&path);
+        }
     }
 }
 
@@ -116,7 +135,8 @@ fn base() -> PathBuf {
     std::env::temp_dir().canonicalize().ok().filter(fits).unwrap_or_else(|| "/tmp".into())
 }
 
-pub(super) fn is_annex(path: &Path) -> bool {
+/// Whether `path` is an annex of this user.
+pub fn is_annex(path: &Path) -> bool {
     path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()))
         && secure_dir::is_own(path)
 }

@@ -7,17 +7,16 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::setting;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::annex::Annex;
 use super::{priv_dir_name, retention};
 use crate::os::directory::remove;
+use crate::os::processes::Seen;
 use crate::os::secure_dir::{self, is_secure};
 use crate::util::cargo;
 
 const PRIV_DIR: &str = "priv_dir";
-const KEEP: &str = "PEER_KEEP_DIRS";
 
 #[derive(Debug)]
 pub(crate) struct PrivDir {
@@ -91,7 +90,7 @@ impl PrivDir {
         // In a node, try the directory that the origin chose. Creating it fails if the node runs on another machine or
         // as another user. The node then chooses its own directory.
         if let (PrivDirState::Unnamed, Some(given)) = (&*state, self.given.get())
-            && make_both(given).is_ok()
+            && make_both(given, self.runner).is_ok()
         {
             *state = PrivDirState::Given(given.clone());
         }
@@ -113,7 +112,7 @@ impl PrivDir {
                 }
                 Err(error) => return Err(not_made(&path, &error)),
             }
-            retention::mark(&path, (self.runner)());
+            retention::mark(&path, std::process::id(), (self.runner)());
             *state = PrivDirState::Made(path.clone());
             return Ok(path);
         }
@@ -140,7 +139,7 @@ impl PrivDir {
 
     /// Whether the directory is kept after the scope ends, even if the test passed.
     pub(crate) fn is_kept(&self) -> bool {
-        self.keep.load(Ordering::Relaxed) || setting::is_on(KEEP)
+        self.keep.load(Ordering::Relaxed) || retention::keeps_all()
     }
 
     pub(crate) fn keep(&self) {
@@ -150,7 +149,7 @@ impl PrivDir {
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.
     pub(crate) fn end(&self, keep: bool) -> io::Result<Option<PathBuf>> {
         let keep = keep || self.is_kept();
-        self.annex.end(keep)?;
+        self.annex.end(keep);
         let path = match std::mem::replace(&mut *self.state.lock(), PrivDirState::Ended) {
             PrivDirState::Made(path) => path,
             PrivDirState::Planned(path) if is_secure(&path) => path,
@@ -160,8 +159,8 @@ impl PrivDir {
         };
         self.prune_beside(&path, keep);
         if keep {
-            // A directory that a node has created has no mark yet.
-            retention::mark(&path, (self.runner)());
+            // If a node has created the directory, it may have known neither the run nor its settings.
+            retention::mark(&path, std::process::id(), (self.runner)());
             return Ok(Some(path));
         }
         let why = |error| io::Error::other(format!("cannot remove the directory `{}`: {error}", path.display()));
@@ -176,6 +175,7 @@ impl PrivDir {
         let Some(parent) = own.parent() else { return };
         let is_of_cargo = cargo::output_dir().is_some_and(|target| parent == target.join("tmp"));
         if (is_of_cargo || is_kept)
+            && !retention::keeps_all()
             && !HAS_PRUNED.swap(true, Ordering::Relaxed)
             && (!is_of_cargo || retention::is_first_in_run(parent, (self.runner)()))
         {
@@ -185,11 +185,18 @@ impl PrivDir {
 }
 
 /// Makes the directory of a peer, and its parent.
-fn make_both(path: &Path) -> io::Result<()> {
+fn make_both(path: &Path, runner: fn() -> u32) -> io::Result<()> {
     // The origin has made the directory of a node with another user, in a parent that only root can change.
     let is_of_root = |parent: &Path| parent.symlink_metadata().is_ok_and(|it| it.uid() == 0 && it.mode() & 0o022 == 0);
     if is_secure(path) && path.parent().is_some_and(is_of_root) {
         return Ok(());
+    }
+    if let Some(scope) = path.parent()
+        && secure_dir::create(scope).is_ok()
+        && let Some(origin) = priv_dir_name::process_of(scope).filter(|pid| Seen::read(*pid).is_some())
+    {
+        // Outside nextest, a node does not know the run of its origin.
+        retention::mark(scope, origin, Some(runner()).filter(|pid| *pid != std::process::id()).unwrap_or(origin));
     }
     path.parent().map_or(Ok(()), secure_dir::create_or_open)?;
     secure_dir::create_or_open(path)

@@ -42,6 +42,11 @@ pub(super) fn fresh(owner: Option<&str>) -> PathBuf {
     }
 }
 
+/// Returns the process for which [`fresh`] has returned `path`.
+pub(super) fn process_of(path: &Path) -> Option<u32> {
+    path.file_name()?.to_str()?.rsplit('-').nth(1)?.parse().ok()
+}
+
 fn prefix(executable: &str, owner: Option<&str>) -> String {
     let owner = owner.map(|owner| format!("-{owner}")).unwrap_or_default();
     name::for_file(&format!("{executable}{owner}"), LONGEST)

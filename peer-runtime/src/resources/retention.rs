@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use peer_base::util::timeouts::BUNDLES_KEPT;
-use peer_base::util::{name, sort};
-use rustix::fs::{XattrFlags, lgetxattr, lsetxattr};
+use peer_base::util::{name, setting, sort};
+use rustix::fs::{XattrFlags, lgetxattr, lremovexattr, lsetxattr};
 
 use crate::os::processes::Seen;
 use crate::os::{directory, secure_dir};
@@ -50,9 +50,19 @@ fn attribute(path: &Path, name: &str) -> Option<String> {
     String::from_utf8(value[..length].to_vec()).ok()
 }
 
-/// Marks a directory as made by this process, in the run of the process `runner`.
-pub(super) fn mark(directory: &Path, runner: u32) {
-    let (own, file) = (identity(std::process::id()), directory.file_name().unwrap_or_default().display());
+/// Whether the user has asked to keep all directories. Such a run prunes nothing, and is never pruned.
+pub(super) fn keeps_all() -> bool {
+    setting::is_on("PEER_KEEP_DIRS")
+}
+
+/// Marks a directory as owned by `process`, in the run of the process `runner`.
+pub(super) fn mark(directory: &Path, process: u32, runner: u32) {
+    if keeps_all() {
+        // There is a mark only if a node without the variable has created the directory.
+        let _ = lremovexattr(directory, MARK);
+        return;
+    }
+    let (own, file) = (identity(process), directory.file_name().unwrap_or_default().display());
     let mark = format!("{}/{}/{own}/{file}", name::short_host(), identity(runner));
     // On a file system without extended attributes, the directory is never pruned.
     let _ = lsetxattr(directory, MARK, mark.as_bytes(), XattrFlags::empty());

@@ -202,9 +202,14 @@ pub fn start_link(options: impl Into<StartOptions>) -> Start {
 /// test, the directory is removed when `main` returns or the process calls [`exit`](std::process::exit). It is kept if
 /// a signal kills the process.
 ///
+/// A later run removes a kept directory once it is older than an hour and not from one of the last ten runs that kept any.
+/// Rename it to save it. A run with `PEER_KEEP_DIRS=1` removes none, and its own are never removed. Neither are those on a
+/// file system without extended attributes.
+///
 /// In a node, the directory is `<name of the node>` inside the directory of the scope that started the node. It
 /// survives a [`restart`](crate::Peer::restart), and is removed or kept together with the scope's directory. A node
-/// that runs on another machine or as another user creates its own directory, which is never removed.
+/// with the option [`user`](crate::StartOptions::user) has only a link there. A node that cannot create that directory,
+/// as on another machine or below `sudo`, creates its own, which the scope does not remove.
 ///
 /// The path is short enough to hold a Unix socket with a 20-byte name. To ensure this, the test name is truncated, a
 /// very long target directory is not used, and a node with a long name gets the path of a symbolic link to its

@@ -23,7 +23,7 @@ use peer_runtime::api::incident::{Incident, Judged};
 use peer_runtime::api::observation::Observation;
 use peer_runtime::api::verdict::{Context, Judgement};
 use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::origin::Adopter;
+use peer_runtime::origin::{Adopter, move_to_annex};
 use peer_runtime::scope::{Nested, Scope};
 
 use super::finding::{Finding, error, io_error};
@@ -92,6 +92,9 @@ impl Checker<'_> {
 
     async fn run(&self, scope: &Scope, disk: DiskState, log: &[u8]) -> Result<Checked, Error> {
         let name = random_name("recovery");
+        if self.original.is_in_annex() {
+            move_to_annex(&name, scope.owned()).await?;
+        }
         let directory = scope.make_short_dir(&name)?;
         write(scope, disk, directory.clone()).await?;
         let (original, is_used) = (Arc::clone(&self.original), AtomicBool::new(false));

@@ -8,6 +8,7 @@ use std::{fs, io};
 
 use peer_base::util::name::random_name;
 use peer_runtime::api::options::{EnvValue, StartOptions};
+use peer_runtime::resources::is_annex;
 
 pub(super) struct Original {
     options: StartOptions,
@@ -40,6 +41,11 @@ impl Original {
     pub(super) fn hide(&self) -> io::Result<Hidden> {
         let aside = self.directory.with_file_name(random_name("workload"));
         fs::rename(&self.directory, &aside).map(|()| Hidden { directory: self.directory.clone(), aside: Some(aside) })
+    }
+
+    /// Whether the directory was moved for another user, who must also be able to reach each crash state.
+    pub(super) fn is_in_annex(&self) -> bool {
+        self.directory.parent().is_some_and(is_annex)
     }
 
     pub(super) fn is_serial(&self) -> bool {

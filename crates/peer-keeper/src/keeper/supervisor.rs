@@ -1,6 +1,6 @@
 //! Supervises the keeper's children: the processes that it spawned, their descendants, and the orphans that it adopted.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::io;
 use std::time::Duration;
 
@@ -177,16 +177,20 @@ impl Supervisor {
         // Drain the signal descriptor and ignore its content, since `waitid` reports which child has exited. The read
         // fails if no signal is pending.
         let _ = rustix::io::read(&self.signals, &mut [0; 128]);
-        let mut more = true;
-        for _ in 0..AT_ONCE {
+        let (mut more, mut handled) = (true, 0);
+        while handled < AT_ONCE {
             let Some((pid, exit)) = os::next_ended() else {
                 more = false;
                 break;
             };
             match self.tags.get(&pid) {
                 Some(tag) => self.exited(*tag, pid, exit)?,
-                None => drop(self.reap(pid)),
+                None => {
+                    let orphans = self.orphans();
+                    handled += self.reap(orphans.into_iter().chain([pid])).len();
+                }
             }
+            handled += 1;
         }
         let ending = self.children.iter().filter(|(_, child)| child.ending.is_some());
         for tag in ending.map(|(tag, _)| *tag).collect::<Vec<_>>() {
@@ -210,7 +214,7 @@ impl Supervisor {
         if orphans.is_empty() {
             // Kill the process group before reaping the child, because until then the group id cannot be reused.
             kill_group(pid);
-            self.reap(pid);
+            self.reap([pid]);
             self.children.remove(&tag);
             self.socket.queue(&event(tag, ProcessEvent::Exited(exit)));
             return self.is_gone(tag, Vec::new());
@@ -228,7 +232,7 @@ impl Supervisor {
             self.step(tag);
             kill_group(pid);
         }
-        self.reap(pid);
+        self.reap([pid]);
         self.socket.send(&event(tag, ProcessEvent::Exited(exit)))
     }
 
@@ -258,11 +262,9 @@ impl Supervisor {
             return Ok(());
         }
         let Some((ending, _)) = self.children.remove(&tag).and_then(|child| child.ending) else { return Ok(()) };
-        for pid in ending.pids().filter(|pid| !self.tags.contains_key(pid)).collect::<Vec<_>>() {
-            // Reap the descendants that were orphaned and are now the keeper's children. Other descendants are reaped
-            // by their own parents.
-            self.reap(pid);
-        }
+        // Reap the descendants that were orphaned and are now the keeper's children. Other descendants are reaped
+        // by their own parents.
+        self.reap(ending.pids().filter(|pid| !self.tags.contains_key(pid)).collect::<Vec<_>>());
         self.is_gone(tag, ending.leaked())
     }
 
@@ -316,13 +318,12 @@ impl Supervisor {
     fn inherited_from(&mut self, tag: Option<ProcessTag>) -> Vec<u32> {
         for _ in 0..AT_ONCE {
             let mut from = self.orphans();
-            let all = from.len();
             // Reap exited orphans first, which is cheap. A process that keeps forking leaves many of them.
-            from.retain(|pid| !self.reap(*pid));
-            let ended = from.len() < all;
+            let ended = self.reap(from.iter().copied());
+            from.retain(|pid| !ended.contains(pid));
             from.retain(|pid| tag.is_none() || self.inherited.tag(*pid) == tag);
             // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
-            if !from.is_empty() || !ended {
+            if !from.is_empty() || ended.is_empty() {
                 return from;
             }
         }
@@ -338,13 +339,11 @@ impl Supervisor {
     /// The descendants of `roots`, which are children of this process.
     fn find(&mut self, roots: impl Fn(&mut Self) -> Vec<u32>) -> Vec<Found> {
         for _ in 0..AT_ONCE {
-            let roots = roots(self);
+            let mut roots = roots(self);
             let found = self.search.below(&Roots::Pids(roots.clone()));
             // If nothing was found but an orphan has just exited, search again. That orphan may have left new orphans.
-            let mut ended = false;
-            for pid in roots {
-                ended |= !self.tags.contains_key(&pid) && self.reap(pid);
-            }
+            roots.retain(|pid| !self.tags.contains_key(pid));
+            let ended = !self.reap(roots).is_empty();
             if !found.is_empty() || !ended {
                 self.look_for_segments();
                 return found;
@@ -354,7 +353,7 @@ impl Supervisor {
     }
 
     /// Kills everything below the keeper. Guards first get SIGTERM, and time to clean up.
-    pub(super) fn end_all(&mut self) {
+    pub(super) fn end_all(&mut self, origin_goes_on: bool) {
         // Forget the tags of all children except guards, so that those children are killed as orphans.
         self.tags.retain(|_, tag| self.children.get(tag).is_some_and(|child| child.is_guard));
         if !self.tags.is_empty() {
@@ -368,6 +367,10 @@ impl Supervisor {
         self.kill_orphans();
         // The origin may have named a directory just before it was killed.
         while matches!(self.receive(), Ok(Received::Some(_))) {}
+        if origin_goes_on {
+            // Its scopes still use their directories.
+            self.leftovers.directories.clear();
+        }
         self.leftovers.remove();
     }
 
@@ -382,7 +385,7 @@ impl Supervisor {
         let deadline = Deadline::after(GUARDS);
         while !self.tags.is_empty() && !deadline.left().is_zero() {
             match os::next_ended() {
-                Some((pid, _)) => drop(self.reap(pid)),
+                Some((pid, _)) => drop(self.reap([pid])),
                 // Sleep before the next check. An error only shortens the sleep.
                 None => drop(poll(&mut [], Timespec::try_from(LOOK_AGAIN).ok().as_ref())),
             }
@@ -400,20 +403,29 @@ impl Supervisor {
         }
     }
 
-    /// Reaps a child if it has exited. Returns whether it was reaped.
-    fn reap(&mut self, pid: u32) -> bool {
-        let Ok(id) = tree::pid(pid) else { return false };
+    /// Reaps those of `pids` that are children and have exited, and returns them.
+    fn reap(&mut self, pids: impl IntoIterator<Item = u32>) -> HashSet<u32> {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-        // Fails for a process that is not a child of this one.
-        let Ok(Some(status)) = rustix::process::waitid(WaitId::Pid(id), options) else { return false };
-        self.look_for_segments();
-        if !self.tags.contains_key(&pid) {
-            self.report_crash_of_orphan(pid, status.terminating_signal());
+        let end_of = |pid| {
+            let id = tree::pid(pid).ok()?;
+            // Fails for a process that is not a child of this one.
+            Some((pid, (id, rustix::process::waitid(WaitId::Pid(id), options).ok()??.terminating_signal())))
+        };
+        let ended: BTreeMap<_, _> = pids.into_iter().filter_map(end_of).collect();
+        if !ended.is_empty() {
+            // One look is enough, because none of them can create another segment.
+            self.look_for_segments();
         }
-        let reaped = matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_)));
-        if reaped {
-            self.inherited.reaped(pid);
-            self.tags.remove(&pid);
+        let mut reaped = HashSet::new();
+        for (pid, (id, signal)) in ended {
+            if !self.tags.contains_key(&pid) {
+                self.report_crash_of_orphan(pid, signal);
+            }
+            if matches!(rustix::process::waitpid(Some(id), WaitOptions::NOHANG), Ok(Some(_))) {
+                self.inherited.reaped(pid);
+                self.tags.remove(&pid);
+                reaped.insert(pid);
+            }
         }
         reaped
     }

@@ -201,7 +201,8 @@ impl StartOptions {
 
     /// Validates `own_tmp` and `user`.
     fn verify_surroundings(&self) -> Result<(), Error> {
-        let is_elsewhere = || self.on.is_some() || self.exec.as_ref().and_then(Exec::launcher).is_some();
+        let is_elsewhere =
+            || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
         let only_here = "it works only for a peer on this machine";
         if self.own_tmp && is_elsewhere() {
             return refuse("own_tmp", true, only_here);

@@ -13,7 +13,6 @@ use std::path::Path;
 
 use peer_keeper::os::Credentials;
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
-use rustix::io::Errno;
 
 enum Entry<'a> {
     /// A regular file or a directory.
@@ -27,12 +26,9 @@ enum Entry<'a> {
 type Visit<'a> = dyn FnMut(&Path, Entry<'_>) -> io::Result<()> + 'a;
 
 /// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets for it. Skips
-/// sockets, pipes and devices.
+/// sockets, pipes, devices and entries that vanish. After an error, it goes on, and returns the first one.
 fn walk(parent: BorrowedFd<'_>, name: &OsStr, path: &Path, visit: &mut Visit<'_>) -> io::Result<()> {
-    let found = match rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW) {
-        Err(Errno::NOENT) => return Ok(()),
-        found => found?,
-    };
+    let found = rustix::fs::statat(parent, name, AtFlags::SYMLINK_NOFOLLOW)?;
     match FileType::from_raw_mode(found.st_mode) {
         FileType::Directory | FileType::RegularFile => {}
         FileType::Symlink => {
@@ -45,21 +41,28 @@ fn walk(parent: BorrowedFd<'_>, name: &OsStr, path: &Path, visit: &mut Visit<'_>
     let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
     let metadata = file.metadata()?;
     visit(path, Entry::Open(&file, &metadata))?;
+    let mut walked = Ok(());
     if metadata.is_dir() {
         for entry in Dir::read_from(&file)? {
             let entry = entry?;
             let name = OsStr::from_bytes(entry.file_name().to_bytes());
             if name != "." && name != ".." {
-                walk(file.as_fd(), name, &path.join(name), visit)?;
+                match walk(file.as_fd(), name, &path.join(name), visit) {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    below => walked = walked.and(below),
+                }
             }
         }
     }
-    Ok(())
+    walked
 }
 
 /// Gives a directory and its files to `user`. A file with several names keeps its owner, because one of the names may
 /// be elsewhere.
 pub(crate) fn hand_over(directory: &Path, user: &Credentials) -> io::Result<()> {
+    if !directory.exists() {
+        return Ok(());
+    }
     walk(CWD, directory.as_os_str(), directory, &mut |_, entry| match entry {
         Entry::Open(file, found) if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) => {
             fchown(file, Some(user.uid), Some(user.gid))
@@ -89,7 +92,8 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         }
         Entry::Open(mut file, found) => {
             let mut copy = File::create_new(path)?;
-            io::copy(&mut file, &mut copy)?;
+            // On a full disk, a partial copy would take the room of all later files.
+            io::copy(&mut file, &mut copy).inspect_err(|_| drop(fs::remove_file(path)))?;
             copy.set_modified(found.modified()?)?;
             copy.set_permissions(plain(found))
         }
