@@ -97,7 +97,11 @@ fn a_failed_end_hook_fails_the_run_despite_retries() {
 #[test]
 fn the_death_of_the_host_fails_the_later_tests() {
     let ran = Run::start(Runner::Nextest, "hooks", &["shared::a", "shared::b"], 1, "host_dies").finish();
-    assert!(ran.section("groups::shared::b").expect(&ran.text).contains("has ended or does not answer"), "{}", ran.text);
+    assert!(
+        ran.section("groups::shared::b").expect(&ran.text).contains("has ended or does not answer"),
+        "{}",
+        ran.text
+    );
     assert_eq!(ran.steps(), ["init", "test"]);
 }
 
