@@ -9,6 +9,7 @@ mod migration;
 mod name;
 mod process;
 mod psql;
+mod script;
 mod server;
 
 pub use builder::{Postgres, postgres};

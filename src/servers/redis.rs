@@ -4,6 +4,7 @@ mod builder;
 mod connection;
 mod handles;
 mod lease;
+mod reply;
 
 pub use builder::{Redis, redis};
 pub use handles::{RedisDatabase, RedisServer};

@@ -5,21 +5,28 @@ use std::fmt;
 use super::error::{Error, Result};
 use super::flat::flat;
 
-/// Sorted by name, so that the order of the calls does not decide which tests share a server.
 #[derive(Clone, Default)]
 pub(super) struct Settings(Vec<(String, String)>);
 
 flat!(Settings: 0);
 
 impl Settings {
+    /// Sorts by name, so that the order of the calls does not decide which tests share a server.
     pub(super) fn set(&mut self, name: &str, value: String) {
         let name = name.to_ascii_lowercase();
         self.take(&name);
         self.0.insert(self.0.partition_point(|(other, _)| *other < name), (name, value));
     }
 
+    /// Keeps the order of the calls, and the earlier values of this name.
+    pub(super) fn push(&mut self, name: &str, value: String) {
+        self.0.push((name.to_ascii_lowercase(), value));
+    }
+
+    /// Removes all values of this name, and returns the last one.
     pub(super) fn take(&mut self, name: &str) -> Option<String> {
-        self.0.iter().position(|(other, _)| other == name).map(|at| self.0.remove(at).1)
+        let value = self.0.remove(self.0.iter().position(|(other, _)| other == name)?).1;
+        self.take(name).or(Some(value))
     }
 
     pub(super) fn all(&self) -> &[(String, String)] {

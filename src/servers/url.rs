@@ -8,6 +8,12 @@ use super::flat::flat;
 
 const ENCODE: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
+/// The parameters of libpq that decide how to reach a server and log in, each between spaces.
+const LIBPQ: &str = " application_name channel_binding connect_timeout gssdelegation gssencmode gsslib hostaddr \
+    keepalives keepalives_count keepalives_idle keepalives_interval krbsrvname options passfile require_auth \
+    requirepeer requiressl service ssl_max_protocol_version ssl_min_protocol_version sslcert sslcertmode sslcrl \
+    sslcrldir sslkey sslmode sslnegotiation sslrootcert sslsni target_session_attrs tcp_user_timeout ";
+
 /// All parts except `query` are decoded. A missing part is empty.
 #[derive(Clone, Default)]
 pub(super) struct Url {
@@ -40,7 +46,7 @@ impl Url {
     }
 
     /// The error quotes nothing, because any part of a malformed URL may belong to its password.
-    fn parse(text: &str, schemes: &[&str], default_port: u16) -> std::result::Result<Self, &'static str> {
+    pub(super) fn parse(text: &str, schemes: &[&str], default_port: u16) -> std::result::Result<Self, &'static str> {
         let (scheme, rest) = text.split_once("://").ok_or("it has no scheme")?;
         if !schemes.contains(&scheme) {
             return Err("its scheme is not supported");
@@ -64,6 +70,9 @@ impl Url {
                 _ => others.push(pair.to_owned()),
             }
         }
+        if host.is_empty() && !scheme.starts_with("postgres") {
+            return Err("it names no host");
+        }
         if host.contains(',') || port.contains(',') {
             return Err("it names several servers");
         }
@@ -71,7 +80,7 @@ impl Url {
             scheme: scheme.to_owned(),
             user: decode(user).ok_or(ENCODE)?,
             password: decode(password).ok_or(ENCODE)?,
-            host: decode(host.trim_matches(['[', ']'])).filter(|host| !host.is_empty()).ok_or("it names no host")?,
+            host: decode(host.trim_matches(['[', ']'])).ok_or(ENCODE)?,
             port: if port.is_empty() { default_port } else { port.parse().map_err(|_| "its port is invalid")? },
             database: decode(database).ok_or(ENCODE)?,
             query: others,
@@ -80,6 +89,28 @@ impl Url {
 
     pub(super) fn with_database(&self, database: &str) -> Self {
         Self { database: database.to_owned(), ..self.clone() }
+    }
+
+    /// Translates the query for `psql`, which rejects the parameters of other clients, and may run in another directory.
+    pub(super) fn for_libpq(&self) -> Self {
+        let mut query = Vec::new();
+        for pair in &self.query {
+            let (name, value) =
+                if pair == "ssl=true" { ("sslmode", "require") } else { pair.split_once('=').unwrap_or_default() };
+            // sqlx also has `ssl-mode`, `ssl-root-cert` and the like.
+            let name = name.replace("ssl-ca", "sslrootcert").replace('-', "");
+            let value = match name.as_str() {
+                "passfile" | "sslcert" | "sslcrl" | "sslcrldir" | "sslkey" | "sslrootcert" if value != "system" => {
+                    let path = decode(value).unwrap_or(value.to_owned());
+                    encode(&std::path::absolute(path).unwrap_or_default().to_string_lossy())
+                }
+                _ => value.replace('=', "%3D").replace('+', "%20"),
+            };
+            if LIBPQ.contains(format!(" {name} ").as_str()) {
+                query.push(format!("{name}={value}"));
+            }
+        }
+        Self { query, ..self.clone() }
     }
 
     pub(super) fn complete(&self) -> String {
@@ -123,6 +154,14 @@ fn decode(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn libpq_gets_only_what_it_knows() {
+        let given = "postgres:///dev?schema=a&ssl-mode=require&options=-c%20a=b&sslrootcert=ca.pem";
+        let file = encode(std::env::current_dir().unwrap().join("ca.pem").to_str().unwrap());
+        let expected = format!("postgres://:1/dev?sslmode=require&options=-c%20a%3Db&sslrootcert={file}");
+        assert_eq!(Url::parse(given, &["postgres"], 1).unwrap().for_libpq().to_string(), expected);
+    }
 
     #[test]
     fn another_database_keeps_the_rest_of_the_url() {

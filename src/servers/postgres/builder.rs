@@ -46,9 +46,16 @@ pub fn postgres() -> Postgres {
 ///
 /// # An existing server
 /// If `PEER_POSTGRES_URL` is set and not empty, [`database`](Self::database) uses that server, and needs only `psql`.
-/// The URL's user needs `CREATEDB`. `version` is checked, and `setting` and `files` are refused.
+/// The URL's user needs `CREATEDB`. `version` is checked, and `setting` and `files` are refused. To end the
+/// connections of other roles, the user needs `pg_signal_backend`; otherwise a database with such a connection stays.
 ///
-/// Only the databases that this run has created are changed or dropped. Templates are dropped when the run ends. The
+/// `PGHOST`, `PGPORT`, `PGUSER` and `PGPASSWORD` supply the parts that the URL lacks. Parameters that libpq does not
+/// know, such as `schema`, stay in [`Database::url`], but do not apply to migrations or to [`Database::sql`].
+///
+/// **Migrations run with all rights of the URL's user.** `CREATE`, `DROP` and `ALTER DATABASE` with a literal name are
+/// refused; write `ALTER DATABASE :DBNAME`. That check does not see computed statements or included files.
+///
+/// Otherwise, only the databases of this run are changed or dropped. Templates are dropped when the run ends. The
 /// database of a failed or killed test stays. So do the roles that your migrations create.
 #[derive(Clone, Debug, Default)]
 #[must_use = "nothing starts until you call `database` or `start`"]
@@ -75,12 +82,16 @@ impl Postgres {
     /// | sqlx | `1_name.sql`, `1_name.up.sql` | `1_name.down.sql` |
     /// | diesel, Prisma | `1_name/up.sql`, `1_name/migration.sql` | the rest of that directory |
     /// | refinery, Flyway | `V1__name.sql`, `V1.1__name.sql` | `U1__name.sql` beside a `V1` |
-    /// | dbmate, goose, sql-migrate | `1_name.sql` | its down section |
+    /// | dbmate, goose, sql-migrate, node-pg-migrate | `1_name.sql` | its down section |
+    /// | Postgrator, yoyo | `1.do.name.sql`, `1.name.sql` | `1.undo.name.sql`, `1.name.rollback.sql` |
+    /// | pairs | `1_name.sql`, `1_name_up.sql` | `1_name_down.sql` or `1_name-down.sql` beside it |
     ///
-    /// Files without a number come last, by name. A directory without migrations is an error.
+    /// Files without a number come last, by name. A directory without migrations is an error. So are numbered entries
+    /// that are not SQL, SQL in deeper directories, Flyway's baselines and callbacks, and `\connect`.
     ///
     /// Each file runs in its own session of `psql`, so the output of `pg_dump` works. It runs in one transaction, unless
-    /// it has a line such as `-- no-transaction`, its own `COMMIT`, or a statement such as `CREATE INDEX CONCURRENTLY`.
+    /// it has a line such as `-- no-transaction` or its own `COMMIT`. If the server refuses the transaction, as for
+    /// `CREATE INDEX CONCURRENTLY`, the file runs again without one. Sequences keep the steps of the first attempt.
     ///
     /// No table records the migrations. If your service checks such a table when it starts, run your own tool, and call
     /// [`Database::into_template`]. Roles belong to the whole server, so two sets of migrations cannot create the same one.
@@ -110,8 +121,8 @@ impl Postgres {
     /// Changes the start options of the peer from [`start`](Self::start), as in `options(|it| it.disk(true))`.
     /// [`database`](Self::database) refuses this option.
     ///
-    /// Use `arg` and `env_var`, since `args` and `env` would replace what the server needs. The server must stay on
-    /// this machine, and at the address that the test's network gives it.
+    /// Use `arg` and `env_var`, since `args`, `env` and `files` would replace what the server needs. The server must
+    /// stay on this machine, and at the address that the test's network gives it.
     pub fn options(mut self, edit: impl Fn(StartOptions) -> StartOptions + Send + Sync + 'static) -> Self {
         self.edits.0.push(Arc::new(edit));
         self
@@ -185,19 +196,32 @@ fn resolve(option: &str, paths: &[PathBuf]) -> Result<Vec<PathBuf>, Error> {
 }
 
 fn existing_url() -> Result<Option<Url>, Error> {
-    Url::of_variable(URL, &["postgres", "postgresql"], 5432)
+    Url::of_variable(
+        URL,
+        &["postgres", "postgresql"],
+        std::env::var("PGPORT").unwrap_or_default().parse().unwrap_or(5432),
+    )
 }
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
 async fn existing_server() -> Result<Psql, Error> {
     let url = existing_url()?.ok_or_else(|| Error::new(format!("set `{URL}` before the run begins")))?;
-    let url = if url.database.is_empty() { url.with_database("postgres") } else { url };
+    let mut url = if url.database.is_empty() { url.with_database("postgres") } else { url };
+    let fill = |part: &mut String, variable: &str| {
+        if part.is_empty() {
+            *part = std::env::var(variable).unwrap_or_default();
+        }
+    };
+    fill(&mut url.host, "PGHOST");
+    fill(&mut url.user, "PGUSER");
+    fill(&mut url.password, "PGPASSWORD");
     let mut server = Psql { program: find_psql()?, url, version: 0, is_existing: true };
-    let answer = server.sql("SHOW server_version; SELECT session_user").await;
+    let answer = server.sql("SHOW server_version; SELECT :'HOST'; SELECT :'USER'").await;
     let answer = answer.map_err(|error| error.below(format!("cannot use the server of `{URL}`, {}", server.url)))?;
     server.version = major(&answer).unwrap_or_default();
-    if server.url.user.is_empty() {
-        server.url.user.push_str(answer.lines().last().unwrap_or_default());
+    // Other clients may have other defaults than `psql`.
+    if let [_, host, user] = Vec::from_iter(answer.lines())[..] {
+        (server.url.host, server.url.user) = (host.to_owned(), user.to_owned());
     }
     Ok(server)
 }

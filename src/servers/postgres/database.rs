@@ -104,7 +104,7 @@ impl Database {
         &self.server.url.user
     }
 
-    /// Returns the password of that user. It is empty if `PEER_POSTGRES_URL` has none.
+    /// Returns the password of that user. It is empty if neither `PEER_POSTGRES_URL` nor `PGPASSWORD` has one.
     pub fn password(&self) -> &str {
         &self.server.url.password
     }
@@ -143,7 +143,7 @@ impl Database {
     /// ```
     ///
     /// # Errors
-    /// Fails if a shared function has returned this database, or if its connections cannot be ended.
+    /// Fails if a shared function has returned this database, or if the server cannot be reached.
     pub async fn into_template(self) -> Result<Template, Error> {
         self.never_keep()?;
         let closed = self.server.sql(&close(&self.name)).await;
@@ -165,8 +165,8 @@ pub struct Template(Database);
 flat!(Template: 0);
 
 impl Template {
-    /// Creates a copy for the calling test. The copy also has the template's `ALTER DATABASE .. SET`, but not its
-    /// `GRANT .. ON DATABASE`.
+    /// Creates a copy for the calling test. The copy also has the template's `ALTER DATABASE .. SET`, and its
+    /// `GRANT` and `REVOKE .. ON DATABASE`.
     ///
     /// # Errors
     /// Fails if the server cannot be reached, or cannot create the database.
@@ -180,14 +180,23 @@ fn create(server: &Psql, name: &str, template: Option<&str>) -> String {
     let strategy = if server.version >= 15 && !server.is_existing { "STRATEGY FILE_COPY" } else { "" };
     // A connection to `template1` would prevent its copy.
     let Some(template) = template else { return format!("CREATE DATABASE {name} TEMPLATE template0 {strategy}") };
-    // With `FROM CURRENT`, a list such as `search_path` needs no quoting of its elements.
+    // `TO` would quote a whole list as one element. `set_config` applies its value, so it suits only those lists.
     format!(
         r"CREATE DATABASE {name} TEMPLATE {template} {strategy};
-        SELECT format('SELECT set_config(%1$L, %2$L, true); ALTER %3$s DATABASE {name} SET %1$I FROM CURRENT',
+        SELECT format(
+            CASE WHEN pair ~ '^(search_path|temp_tablespaces|[a-z]+_preload_libraries)='
+                THEN 'SELECT set_config(%1$L, %2$L, true); ALTER %3$s DATABASE {name} SET %1$I FROM CURRENT'
+                ELSE 'ALTER %3$s DATABASE {name} SET %1$I TO %2$L' END,
             split_part(pair, '=', 1), substr(pair, strpos(pair, '=') + 1),
             CASE WHEN setrole <> 0 THEN format('ROLE %s IN', setrole::regrole) END)
         FROM pg_db_role_setting, unnest(setconfig) pair
-        WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = '{template}') \gexec"
+        WHERE setdatabase = (SELECT oid FROM pg_database WHERE datname = '{template}') \gexec
+        SELECT 'REVOKE ALL ON DATABASE {name} FROM PUBLIC, CURRENT_USER', (
+            SELECT string_agg(format('GRANT %s ON DATABASE {name} TO %s %s', privilege_type,
+                CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END,
+                CASE WHEN is_grantable THEN 'WITH GRANT OPTION' END), ';')
+            FROM aclexplode(datacl) WHERE cardinality(datacl) > 0)
+        FROM pg_database WHERE datname = '{template}' AND datacl IS NOT NULL \gexec"
     )
 }
 
@@ -198,10 +207,15 @@ fn close(name: &str) -> String {
         "DO $$ BEGIN
             ALTER DATABASE {name} ALLOW_CONNECTIONS false;
         EXCEPTION WHEN invalid_catalog_name THEN END $$;
-        DO $$ BEGIN FOR round IN 1..5000 LOOP
-            PERFORM pg_terminate_backend(pid) FROM pg_stat_get_activity(NULL)
-                WHERE datid = (SELECT oid FROM pg_database WHERE datname = '{name}') AND usesysid IS NOT NULL;
-            EXIT WHEN NOT FOUND;
+        DO $$ DECLARE backend int; is_done bool; BEGIN FOR round IN 1..5000 LOOP
+            is_done := true;
+            FOR backend IN SELECT pid FROM pg_stat_get_activity(NULL)
+                WHERE datid = (SELECT oid FROM pg_database WHERE datname = '{name}') AND usesysid IS NOT NULL
+            LOOP BEGIN
+                PERFORM pg_terminate_backend(backend);
+                is_done := false;
+            EXCEPTION WHEN insufficient_privilege THEN END; END LOOP;
+            EXIT WHEN is_done;
             PERFORM pg_sleep(0.002), pg_stat_clear_snapshot();
         END LOOP; END $$;"
     )

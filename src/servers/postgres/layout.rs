@@ -4,27 +4,35 @@ use std::path::{Path, PathBuf};
 
 use crate::servers::error::{Error, Result};
 
+const HELP: &str =
+    "help: run your own tool and call `Database::into_template`, or pass each SQL file to `migrations` by itself";
+
+pub(super) fn refusal(path: &Path, why: &str) -> Error {
+    Error::new(format!("cannot apply the migration `{}`: {why}", path.display()))
+}
+
 pub(super) fn files(path: &Path) -> Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
-    let mut found = Vec::new();
-    for name in names(path)? {
-        let entry = path.join(&name);
-        let refused = |why: &str| Err(Error::new(format!("cannot apply the migration `{}`: {why}", entry.display())));
+    let (mut found, all) = (Vec::new(), names(path)?);
+    for name in &all {
+        let (entry, is_numbered) = (path.join(name), !number(name).is_empty());
+        let refused = |why: &str| Err(refusal(&entry, &format!("{why}\n{HELP}")));
         if entry.is_dir() {
             let inner = names(&entry)?;
             match inner.iter().find(|file| matches!(file.as_str(), "up.sql" | "migration.sql")) {
                 Some(file) => found.push(format!("{name}/{file}")),
-                None if inner.iter().any(|file| is_up(file)) => {
-                    return refused("it has no `up.sql`; pass each directory or file to `migrations` by itself");
-                }
+                None if (is_numbered && !inner.is_empty()) || has_sql(&entry)? => return refused("it has no `up.sql`"),
                 None => {}
             }
-        } else if is_up(&name) {
-            found.push(name);
-        } else if [".rs", ".go", ".sh", ".sql.gz"].iter().any(|end| name.ends_with(end)) && !number(&name).is_empty() {
-            return refused("it is not SQL; run your own tool, and call `Database::into_template`");
+        } else if is_up(name, &all) {
+            if needs_flyway(name) {
+                return refused("it is a baseline or a callback of Flyway");
+            }
+            found.push(name.clone());
+        } else if is_numbered && !ends_with(name, &[".sql", ".md", ".txt", ".conf", ".bak", ".orig", "~"]) {
+            return refused("it is not SQL");
         }
     }
     if found.is_empty() {
@@ -43,9 +51,37 @@ fn names(directory: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn is_up(name: &str) -> bool {
+fn has_sql(directory: &Path) -> Result<bool> {
+    for name in &names(directory)? {
+        let entry = directory.join(name);
+        if is_up(name, &[]) || (entry.is_dir() && has_sql(&entry)?) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn ends_with(name: &str, ends: &[&str]) -> bool {
+    ends.iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+}
+
+fn is_up(name: &str, siblings: &[String]) -> bool {
     let name = name.to_ascii_lowercase();
-    name.ends_with(".sql") && !name.ends_with(".down.sql") && name != "down.sql"
+    if let Some(stem) = name.strip_suffix("_down.sql").or(name.strip_suffix("-down.sql")) {
+        // By itself, `3_add_drop_down.sql` is a migration.
+        let undoes = |other: &String| {
+            matches!(other.to_ascii_lowercase().strip_prefix(stem), Some(".sql" | "_up.sql" | "-up.sql" | ".up.sql"))
+        };
+        return !siblings.iter().any(undoes);
+    }
+    let is_down = name == "down.sql" || name.contains(".undo.") || ends_with(&name, &[".down.sql", ".rollback.sql"]);
+    ends_with(&name, &[".sql"]) && !is_down
+}
+
+fn needs_flyway(name: &str) -> bool {
+    let event = name.strip_prefix("before").or(name.strip_prefix("after")).unwrap_or_default();
+    matches!(event.as_bytes(), [b'A'..=b'Z', ..])
+        || (matches!(name.as_bytes(), [b'B', b'0'..=b'9', ..]) && name.contains("__"))
 }
 
 fn ordered(names: &[String]) -> Vec<&str> {
@@ -86,7 +122,9 @@ mod tests {
 
     #[test]
     fn each_layout_has_its_order() {
-        let layouts: [(&[&str], &[&str]); 3] = [
+        let layouts: [(&[&str], &[&str]); 5] = [
+            (&["1_a_up.sql", "2-b.sql", "3_add_drop_down.sql"], &["1_a_down.sql", "2-b-down.sql", "2-b.md"]),
+            (&["002.do.x.sql", "3.sql"], &["002.undo.x.sql", "3.rollback.sql"]),
             (&["2_b.up.sql", "10_a.sql", "seed.sql"], &["2_b.down.sql", "README.md", ".#3_c.sql", "meta/a.json"]),
             (&["V1__2fa.sql", "V1.1__a.sql", "V1_10__a.sql", "U2__a.sql", "V10__a.sql", "R__a.sql"], &["U1__2fa.sql"]),
             (
@@ -104,6 +142,9 @@ mod tests {
         for (name, expected) in [("README.md", "no migrations"), ("V2__a.rs", "not SQL"), ("a/1.sql", "no `up.sql`")] {
             let error = listed(&[name]).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
+        }
+        for name in ["2_backfill.py", "2_x/mod.rs", "a/b/2.sql", "B5__a.sql", "beforeMigrate.sql"] {
+            assert!(listed(&["1.sql", name]).unwrap_err().to_string().contains("into_template"), "{name}");
         }
     }
 }

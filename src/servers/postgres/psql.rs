@@ -32,7 +32,7 @@ impl Psql {
     }
 
     pub(super) fn command(&self) -> Command {
-        let (mut command, url) = (blocking::tethered(&self.program), &self.url);
+        let (mut command, url) = (blocking::tethered(&self.program), self.url.for_libpq());
         for name in ignored_variables() {
             command.env_remove(name);
         }
@@ -61,8 +61,10 @@ pub(super) async fn run(command: Command, script: Vec<u8>, limit: Duration) -> R
     Err(Error::new(if message.is_empty() { format!("`psql` failed: {}", output.status) } else { message }))
 }
 
-/// Leaves out the notices before an error.
+/// Leaves out the notices before an error, and its place in the server's source.
 fn message(stderr: &str) -> String {
     let start = stderr.find("ERROR:  ").and_then(|error| stderr[..error].rfind('\n')).unwrap_or(0);
-    stderr[start..].trim().replace("psql:<stdin>:", "line ")
+    let text = stderr[start..].trim();
+    let end = text.rfind('\n').filter(|last| text[*last..].starts_with("\nLOCATION:  ")).unwrap_or(text.len());
+    text[..end].replace("psql:<stdin>:", "line ")
 }

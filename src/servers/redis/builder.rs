@@ -1,7 +1,10 @@
 //! The options of Redis, and the steps from them to a database or a server.
 
 use std::fmt::Display;
+use std::fs::{self, File};
+use std::io::Write;
 use std::net::Ipv4Addr;
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -44,6 +47,9 @@ pub fn redis() -> Redis {
 /// when the test ends, also after a failure. It takes only a database without keys and clients, and never database 0 or
 /// that of the URL. If other tests hold all of them, it waits for up to ten minutes.
 ///
+/// It begins at the highest number. Another application's database looks free while it is empty and has no client, and
+/// the keys that this application writes during the test are flushed, too. So prefer a server that only tests use.
+///
 /// Channels, scripts and `FLUSHALL` are not isolated there. A killed test leaves its keys, and its database is not used
 /// again until you flush it. `version` is checked. `setting`, `options`, TLS and clusters are refused.
 #[derive(Clone, Debug, Default)]
@@ -61,12 +67,13 @@ impl Redis {
         self
     }
 
-    /// Sets a directive of the server, as in `setting("maxmemory", "10mb")`. Spaces separate its arguments.
+    /// Adds a line to the server's `redis.conf`, as in `setting("maxmemory", "10mb")`. The lines have the order of the
+    /// calls, so a directive such as `rename-command` can repeat. The value of `requirepass` needs no quotes.
     ///
     /// Settings that move the server's directory, its log or its addresses are refused. `port` and `requirepass` also
     /// change the URL.
     pub fn setting(mut self, name: &str, value: impl Display) -> Self {
-        self.settings.set(name, value.to_string());
+        self.settings.push(name, value.to_string());
         self
     }
 
@@ -83,7 +90,7 @@ impl Redis {
     /// free database.
     pub async fn database(self) -> Result<RedisDatabase, Error> {
         let Some(server) = Url::of_variable(URL, &["redis", "valkey"], 6379)? else {
-            let (peer, url) = self.launch(StartOptions::new(), &[]).await?;
+            let (peer, url) = self.launch(StartOptions::new(), "").await?;
             return Ok(RedisDatabase::new(url, Hold::default(), Some(peer)));
         };
         let options = [("setting", !self.settings.all().is_empty()), ("options", !self.edits.0.is_empty())];
@@ -100,27 +107,33 @@ impl Redis {
     /// # Errors
     /// Fails if a setting is refused, the program is missing, or the server does not start.
     pub async fn start(self) -> Result<RedisServer, Error> {
-        let (peer, url) =
-            self.launch(crate::test_options(), &["--appendonly", "yes", "--appendfsync", "always"]).await?;
+        let (peer, url) = self.launch(crate::test_options(), "appendonly yes\nappendfsync always\n").await?;
         Ok(RedisServer::new(peer, url))
     }
 
-    async fn launch(mut self, base: StartOptions, defaults: &[&str]) -> Result<(Peer, Url), Error> {
+    async fn launch(mut self, base: StartOptions, defaults: &str) -> Result<(Peer, Url), Error> {
         self.settings.check(objection)?;
         let program = find_redis(self.versions).await?;
         let (port, password) = (self.settings.take_port()?, self.settings.take("requirepass").unwrap_or_default());
+        let mut text = format!("port {port}\nsave \"\"\nprotected-mode no\n{defaults}");
+        if !password.is_empty() {
+            text += &format!("requirepass \"{}\"\n", password.as_bytes().escape_ascii());
+        }
+        for (name, value) in self.settings.all() {
+            text += &format!("{name} {}\n", if value.is_empty() { "\"\"" } else { value });
+        }
+        let directory = crate::priv_dir()?.join(crate::random_name("files"));
+        let file = directory.join("redis.conf");
+        fs::create_dir(directory)
+            .and_then(|()| {
+                File::options().write(true).create_new(true).mode(0o600).open(&file)?.write_all(text.as_bytes())
+            })
+            .map_err(|error| Error::file("write", &file, &error))?;
+        let files = vec![file];
         let options = |ip: Option<Ipv4Addr>| {
-            let mut options = base.clone().program(&program).args(["--port", &port.to_string(), "--save", ""]);
-            options = options.arg("--bind").arg("127.0.0.1");
+            let mut options = base.clone().program(&program).files(&files).args(["redis.conf", "--bind", "127.0.0.1"]);
             if let Some(ip) = ip {
-                options = options.arg(ip.to_string()).arg("--protected-mode").arg("no");
-            }
-            if !password.is_empty() {
-                options = options.arg("--requirepass").arg(&password);
-            }
-            options = defaults.iter().fold(options, StartOptions::arg);
-            for (name, value) in self.settings.all() {
-                options = value.split(' ').fold(options.arg(format!("--{name}")), StartOptions::arg);
+                options = options.arg(ip.to_string());
             }
             // Redis exits if the locale is not installed.
             options.env_var("LC_ALL", "C").ready(Ready::Line("Ready to accept connections"))
@@ -140,6 +153,7 @@ fn objection(name: &str, value: &str) -> Option<&'static str> {
         ("logfile", _) | ("daemonize", "yes") | ("loglevel", "warning" | "nothing") => {
             Some("the start and the reports read the server's log")
         }
+        _ if value.contains('\n') => Some("its value has several lines"),
         _ => None,
     }
 }

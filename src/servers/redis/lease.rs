@@ -41,18 +41,32 @@ impl Lease {
 
     /// Returns `None` if a database may become free.
     fn take(server: &Url, versions: Versions) -> Result<Option<Self>> {
+        let Ok(own) = format!("0{}", server.database.trim_matches('/')).parse::<u16>() else {
+            return Err(Error::new(format!("cannot use `{URL}`: its database is not a number")));
+        };
         let first = server.with_database("0");
         let (mut asker, mut subscriber) = (Connection::open(&first)?, Connection::open(&first)?);
         versions.check(URL, version(&asker.command(&["INFO", "server"])?))?;
+        // A binary search, because many servers forbid `CONFIG GET`.
+        let mut highest = 0_u16;
+        for bit in (0..16_u16).rev() {
+            let number = highest | (1 << bit);
+            if asker.request(&["SELECT", &number.to_string()])?.is_ok() {
+                highest = number;
+            }
+        }
+        asker.command(&["SELECT", "0"])?;
         let mut may_become_free = false;
-        for number in (1..=u16::MAX).map(|number| number.to_string()).filter(|number| *number != server.database) {
+        for number in (1..=highest).rev() {
+            if number == own {
+                continue;
+            }
+            let number = number.to_string();
             let channel = format!("peer:lease:{number}");
             subscriber.command(&["SUBSCRIBE", &channel])?;
             if asker.command(&["PUBSUB", "NUMSUB", &channel])?.ends_with("\n1") {
                 let has_clients = asker.command(&["CLIENT", "LIST"])?.contains(&format!(" db={number} "));
-                if asker.request(&["SELECT", &number])?.is_err() {
-                    break;
-                }
+                asker.command(&["SELECT", &number])?;
                 let is_empty = asker.command(&["DBSIZE"])? == "0";
                 asker.command(&["SELECT", "0"])?;
                 if is_empty && !has_clients {

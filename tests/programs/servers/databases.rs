@@ -86,6 +86,7 @@ async fn mistakes_are_named() {
         (postgres().version(99), &["version 99", "postgres` has version", "apt-get install postgresql-99"][..]),
         (postgres().migrations("nowhere"), &["`migrations`", "/nowhere"]),
         (postgres().migrations(directory(&[])), &["has no migrations"]),
+        (postgres().migrations(directory(&[("1.sql", "typo"), ("2.sql", r"\c app")])), &["2.sql", r"`\connect`"]),
         (postgres().setting("Listen-Addresses", "localhost"), &["`listen_addresses` is refused"]),
         (postgres().setting("work_men", 1), &["unrecognized configuration parameter"]),
         (postgres().options(|it| it), &["`options`", "`start()`"]),
@@ -133,6 +134,50 @@ async fn reports_explain_failures() {
     tests.args(["driven_2_broken", "driven_3_broken", "driven_4_crash"].map(|it| test_name(module_path!(), it)));
     let ran = whole_run(tests.env("MIGRATIONS", directory(&[("7_bad.sql", "SELECT 1;\nTABLE typo;")]))).failed();
     ran.says(&["1 passed; 3 failed", "7_bad.sql` failed", "the whole error is in", "terminated by signal 9"]);
-    assert_eq!(ran.text().matches(r#"line 2: ERROR:  relation "typo""#).count(), 1, "{}", ran.text());
+    assert_eq!(ran.text().matches(r#"line 2: ERROR:  42P01: relation "typo""#).count(), 1, "{}", ran.text());
     runs::has_line(&ran.text().replace('_', " "), &["driven 4 crash", r#"relation "missing""#]);
+}
+
+#[peer_test]
+async fn a_migration_loses_its_transaction_only_if_the_server_objects() -> peer::Result {
+    let files = directory(&[
+        ("1.sql", "CREATE TYPE e AS ENUM (); CREATE TABLE t (a e)"),
+        ("2.sql", "ALTER TYPE e ADD VALUE 'a'; REINDEX TABLE t; LOCK t"),
+        ("3.sql", "ALTER TYPE e ADD VALUE 'b'; INSERT INTO t VALUES ('b')"),
+        ("4.sql", "INSERT INTO t VALUES ('a'); DO $$ BEGIN COMMIT; END $$"),
+        ("5.sql", "VACUUM t"),
+    ]);
+    assert_eq!(postgres().migrations(files).database().await?.sql("TABLE t").await?, "b\na");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_copy_has_the_rights_and_settings_of_its_template() -> peer::Result {
+    let sql = "CREATE TEXT SEARCH CONFIGURATION fr (COPY = french);
+        ALTER DATABASE :DBNAME SET default_text_search_config = 'public.fr';
+        ALTER DATABASE :DBNAME SET role = pg_monitor;
+        REVOKE CONNECT ON DATABASE :DBNAME FROM PUBLIC;
+        GRANT CREATE ON DATABASE :DBNAME TO pg_monitor WITH GRANT OPTION";
+    let db = postgres().migrations(directory(&[("1.sql", sql)])).database().await?;
+    assert_eq!(db.sql("SELECT current_user, get_current_ts_config()").await?, "pg_monitor|fr");
+    let rights = "SELECT has_database_privilege(:'DBNAME', unnest('{CONNECT,TEMP,CREATE WITH GRANT OPTION}'::text[]))";
+    assert_eq!(db.sql(rights).await?, "f\nt\nt");
+    Ok(())
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn driven_last_act() -> peer::Result {
+    let db = postgres().database().await?;
+    drop(db.sql(format!("COPY (SELECT) TO PROGRAM 'kill -{} $PPID'", variable("SIGNAL"))).await);
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_crash_of_a_backend_as_the_last_act_fails_the_test() {
+    installed("initdb", "postgresql");
+    for signal in ["9", "11"] {
+        let ran = whole_run(driven!("driven_last_act", unhurried).env("SIGNAL", signal)).failed();
+        ran.says(&["0 passed; 1 failed", &format!("terminated by signal {signal}")]);
+    }
 }

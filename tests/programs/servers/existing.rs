@@ -1,6 +1,7 @@
 //! `PEER_POSTGRES_URL`, which names a server that the driving test has started.
 
 use peer::prelude::*;
+use support::installed::installed;
 use support::*;
 
 use super::databases::{connect, schema};
@@ -40,5 +41,38 @@ async fn only_the_database_of_a_failed_test_is_added() -> peer::Result {
     let left = server.sql("SELECT datname FROM pg_database WHERE datname ~ '^peer_' ORDER BY 1").await?;
     let ["peer_foreign", kept] = Vec::from_iter(left.lines())[..] else { panic!("{left}") };
     failed.failed().says(&[kept, r#"relation "missing""#]);
+    Ok(())
+}
+
+const QUERY: &str = "?schema=public&statement-cache-capacity=0&ssl-mode=disable&options=-c%20search_path=app";
+
+#[peer_test]
+#[ignore = "run by another test"]
+async fn as_a_developer() -> peer::Result {
+    let dump = directory(&[("1.sql", "DROP DATABASE precious;")]);
+    says(postgres().migrations(dump).database().await.unwrap_err(), &["line 1", "another database"]);
+    let db = postgres().database().await?;
+    says(db.url(), &["//ci:hush@127.0.0.1:", QUERY]);
+    assert_eq!(db.sql("SHOW search_path").await?, "app");
+
+    let until_the_drop = "DO $$ BEGIN WHILE NOT EXISTS (SELECT FROM pg_stat_activity WHERE query ~ '^DROP') LOOP
+        PERFORM pg_sleep(0.01), pg_stat_clear_snapshot(); END LOOP; END $$";
+    let mut other = command(installed("psql", "postgresql"));
+    other.args(["-Xwc", until_the_drop, &format!("{}&dbname={}", variable("SUPERUSER"), db.name())]);
+    std::thread::spawn(move || other.output());
+    let query = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = 'postgres'";
+    eventually(DEADLINE, || async { db.sql(query).await.map(|rows| rows == "1") }).await?;
+    Ok(())
+}
+
+#[peer_test(timetrap = "off")]
+async fn the_server_of_a_developer_stays_as_it_was() -> peer::Result {
+    let server = postgres().setting("fsync", "off").start().await?;
+    server.sql("CREATE USER ci CREATEDB PASSWORD 'hush'; CREATE DATABASE precious OWNER ci").await?;
+    let mut tests = driven!("as_a_developer", unhurried);
+    tests.env("PEER_POSTGRES_URL", format!("postgres:///postgres{QUERY}")).env("SUPERUSER", server.url());
+    tests.envs([("PGHOST", "127.0.0.1"), ("PGUSER", "ci"), ("PGPASSWORD", "hush")]);
+    whole_run(tests.env("PGPORT", server.port("db").to_string())).passed();
+    assert_eq!(server.sql("SELECT datname FROM pg_database WHERE datdba = 'ci'::regrole").await?, "precious");
     Ok(())
 }

@@ -47,22 +47,38 @@ async fn driven() -> peer::Result {
 
 #[peer_test(timetrap = "off")]
 async fn runs_take_turns_with_the_only_free_database() -> peer::Result {
-    let server = redis().setting("databases", 4).setting("requirepass", "hush").database().await?;
+    let server = redis().setting("databases", 5).setting("requirepass", "hush").database().await?;
     server.command(["SET", "foreign", "1"]).await?;
     server.command(["MOVE", "foreign", "2"]).await?;
     let start = |()| {
         let mut tests = driven!("driven");
-        tests.env("PEER_REDIS_URL", server.url().replace("/0", "/1"));
+        tests.env("PEER_REDIS_URL", server.url().replace("/0", "/4/"));
         std::thread::spawn(move || whole_run(&mut tests))
     };
+    // Database 1 is still free, but 3 is higher.
+    start(()).join().unwrap().passed();
+    server.command(["SET", "foreign", "1"]).await?;
+    server.command(["MOVE", "foreign", "1"]).await?;
     for run in [(); 3].map(start) {
         run.join().unwrap().passed();
     }
     let keys = server.command(["INFO", "keyspace"]).await?;
-    assert!(keys.contains("db2:keys=1,") && keys.matches("keys=").count() == 1, "{keys}");
+    assert!(keys.contains("db2:keys=1,") && keys.matches("keys=").count() == 2, "{keys}");
 
     server.command(["SET", "foreign", "1"]).await?;
     server.command(["MOVE", "foreign", "3"]).await?;
     start(()).join().unwrap().failed().says(&["has no empty database"]);
+    Ok(())
+}
+
+#[peer_test]
+async fn settings_repeat_and_stay_out_of_the_arguments() -> peer::Result {
+    let builder = redis().setting("requirepass", "hush \"'\\é").setting("set-proc-title", "no");
+    let db = builder.setting("rename-command", "PING A").setting("rename-command", "ECHO B").database().await?;
+    assert_eq!([db.command(["A"]).await?, db.command(["B", "b"]).await?], ["PONG", "b"]);
+    let info = db.command(["INFO", "server"]).await?;
+    let pid = info.lines().find_map(|line| line.strip_prefix("process_id:")).unwrap();
+    let arguments = std::fs::read_to_string(format!("/proc/{pid}/cmdline"))?;
+    assert!(arguments.contains("--bind") && !arguments.contains("hush"), "{arguments}");
     Ok(())
 }
