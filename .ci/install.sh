@@ -96,7 +96,7 @@ install_kubernetes() {
 
 # install_postgresql VERSION: tests find it in the cache.
 install_postgresql() {
-    [ -x "$cache/peer-postgresql-$1/bin/postgres" ] || from_conda "$cache/peer-postgresql-$1" "postgresql=$1"
+    [ -x "$cache/peer-postgresql-$1/bin/postgres" ] || from_conda "$cache/peer-postgresql-$1" "postgresql=$1" tzdata
 }
 
 # The servers of tests/consumers/databases. It finds the two pinned versions in the cache, so PATH stays as it is.

@@ -81,7 +81,7 @@ pub use inert::*;
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
 #[cfg(all(unix, feature = "test"))]
-pub use peer_harness::{Member, Rank, ScenarioResult, scenario, skip};
+pub use peer_harness::{Member, Rank, ScenarioResult, claim_output, scenario, skip};
 #[cfg(all(unix, feature = "erlang"))]
 pub use peer_runtime::erlang;
 #[cfg(unix)]

@@ -23,7 +23,6 @@
 
 mod blocking;
 mod error;
-mod flat;
 mod hold;
 mod launch;
 mod postgres;

@@ -14,14 +14,6 @@ mod script;
 #[path = "../../src/servers/url.rs"]
 mod url;
 
-/// Nothing is serialized here.
-mod flat {
-    macro_rules! flat {
-        ($($any:tt)*) => {};
-    }
-    pub(super) use flat;
-}
-
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let text = String::from_utf8_lossy(input);
     if let Ok(url) = url::Url::parse(&text, &["postgres", "redis"], 1) {

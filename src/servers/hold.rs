@@ -3,8 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
 use super::error::{Error, Result};
-use super::flat::{Fields, Flat};
 
 /// Each handle has a clone. Once a handle has been serialized, the clones no longer count: a shared function never drops
 /// its result, but its database must end with the run.
@@ -23,12 +24,15 @@ impl Hold {
     }
 }
 
-impl Flat for Hold {
-    fn write(&self, _: &mut Vec<String>) {
+impl Serialize for Hold {
+    fn serialize<S: Serializer>(&self, to: S) -> std::result::Result<S::Ok, S::Error> {
         self.is_serialized.store(true, Ordering::Relaxed);
+        to.serialize_unit()
     }
+}
 
-    fn read(_: &mut Fields) -> Option<Self> {
-        Some(Self::default())
+impl<'de> Deserialize<'de> for Hold {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> std::result::Result<Self, D::Error> {
+        <()>::deserialize(from).map(|()| Self::default())
     }
 }

@@ -2,13 +2,12 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use super::error::{Error, Result};
-use super::flat::flat;
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Settings(Vec<(String, String)>);
-
-flat!(Settings: 0);
 
 impl Settings {
     /// Sorts by name, so that the order of the calls does not decide which tests share a server.

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use serde::{Deserialize, Serialize};
+
 use super::error::{Error, Result};
-use super::flat::flat;
 
 const ENCODE: &str = "it is malformed; percent-encode any `/`, `?`, `@` or `%` in the password";
 
@@ -15,7 +16,7 @@ const LIBPQ: &str = " application_name channel_binding connect_timeout gssdelega
     sslcrldir sslkey sslmode sslnegotiation sslrootcert sslsni target_session_attrs tcp_user_timeout ";
 
 /// All parts except `query` are decoded. A missing part is empty.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Url {
     scheme: String,
     pub(super) user: String,
@@ -25,8 +26,6 @@ pub(super) struct Url {
     pub(super) database: String,
     pub(super) query: Vec<String>,
 }
-
-flat!(Url: scheme, user, password, host, port, database, query);
 
 impl Url {
     pub(super) fn new(scheme: &str, address: SocketAddr) -> Self {

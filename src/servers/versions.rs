@@ -3,18 +3,17 @@
 use std::fmt;
 use std::ops::{Range, RangeFrom, RangeInclusive, RangeTo, RangeToInclusive};
 
+use serde::{Deserialize, Serialize};
+
 use super::error::{Error, Result};
-use super::flat::flat;
 
 /// The major versions of a server that a test accepts: a number such as `15`, or a range such as `15..` or `12..=16`.
 /// The default accepts all.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     first: u32,
     last: u32,
 }
-
-flat!(Versions: first, last);
 
 impl Versions {
     pub(super) fn contains(self, major: u32) -> bool {

@@ -47,6 +47,7 @@ mod variables;
 pub use cluster::cluster;
 pub use declare::{Member, Rank, TestStatus};
 pub use scenario::{ScenarioResult, scenario};
+pub use shared_call::claim_output;
 pub use skip::{comment, skip};
 
 /// Everything of this crate that generated code uses. Not public API: it changes without notice.

@@ -24,8 +24,16 @@ use super::declare::Test;
 use super::runner;
 
 /// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
-const VARIABLES: [&str; 6] =
-    ["PEER_CRASH_STATE", "PEER_NEMESIS", "PEER_PLACEMENT", "PEER_TIMETRAP_FACTOR", "PEER_FAIL_ON_SKIP", "PEER_STRICT"];
+const VARIABLES: [&str; 8] = [
+    "PEER_CRASH_STATE",
+    "PEER_NEMESIS",
+    "PEER_PLACEMENT",
+    "PEER_TIMETRAP_FACTOR",
+    "PEER_FAIL_ON_SKIP",
+    "PEER_STRICT",
+    "PEER_POSTGRES_BIN",
+    "PEER_REDIS_BIN",
+];
 
 /// Whether a test has `#[ignore]`.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -14,6 +14,7 @@ use crate::run::shared::wire::{Address, Opened, Request};
 use crate::run::shared::{Client, files, uses};
 use crate::run::{self, Cancel};
 use crate::skip::skip;
+use crate::{concurrent, ending};
 
 /// How many times its own limit a function may take, with its builds and its calls, before that counts for a calling one.
 const NESTED: f64 = 10.0;
@@ -54,9 +55,29 @@ fn ask(function: &SharedFunction, arguments: Arguments, scope: &Scope) -> Result
         Opened::Ready(value, _) => Ok(value),
         Opened::Refused(remote) => Err(remote.problem().unwrap_or(Problem::Interrupted)),
         Opened::FailedBefore { test, headline } => {
+            // Their output would repeat the error in each report.
+            uses::forget_functions(scope);
             return Err(Problem::error(format!("{headline}\nthe whole error is in the output of `{test}`")));
         }
     };
     uses::add(scope, Arc::new(client));
     result
+}
+
+/// Says that the lines with `text` in the output of shared servers are about the calling test. The reports of other tests
+/// then leave those lines out, unless the server has crashed.
+///
+/// Needs the feature `test`.
+///
+/// Call it after the shared function, with a unique name that the server logs. Outside a test, it does nothing.
+///
+/// ```
+/// let queue = format!("{}-orders", peer::random_name("queue"));
+/// peer::claim_output(&queue);
+/// ```
+pub fn claim_output(text: impl Into<String>) {
+    let scope = scope::scope();
+    if [concurrent::scopes(), ending::plain_tests()].concat().iter().any(|test| test.id() == scope.id()) {
+        uses::claim(&scope, text.into());
+    }
 }

@@ -20,10 +20,8 @@ use crate::servers::versions::{Versions, major};
 
 const URL: &str = "PEER_POSTGRES_URL";
 
-/// The defaults of the run's server. Without `restart_after_crash`, a crashed backend ends the server, which fails the
-/// tests.
-const SHARED: &[&str] =
-    &["fsync=off", "full_page_writes=off", "autovacuum=off", "max_connections=500", "restart_after_crash=off"];
+/// The defaults of the run's server.
+const SHARED: &[&str] = &["fsync=off", "full_page_writes=off", "autovacuum=off", "max_connections=500"];
 
 /// Begins to describe a PostgreSQL [database](Postgres::database) or [server](Postgres::start).
 pub fn postgres() -> Postgres {
@@ -42,7 +40,8 @@ pub fn postgres() -> Postgres {
 ///
 /// # The server
 /// It listens only on loopback, and on its address in a test network. Its superuser `postgres` has a random password. It
-/// uses UTF-8 and UTC, and sorts text by code point. `LANG`, `LC_*`, `PG*` and `~/.psqlrc` have no effect.
+/// uses UTF-8 and UTC, and sorts text by code point. `LANG`, `LC_*`, `PG*` and `~/.psqlrc` have no effect. The crash of
+/// a backend ends the whole server, and so fails its tests, unless you set `restart_after_crash`.
 ///
 /// # An existing server
 /// If `PEER_POSTGRES_URL` is set and not empty, [`database`](Self::database) uses that server, and needs only `psql`.
@@ -131,7 +130,7 @@ impl Postgres {
     /// Creates a fresh database for the calling test, on the run's server.
     ///
     /// All tests of a run with the same installation, settings and files share one server. By default, it takes 500
-    /// connections, never syncs and has no autovacuum. If one of its processes crashes, its tests fail.
+    /// connections, never syncs and has no autovacuum.
     ///
     /// # Errors
     /// Fails if an option is refused, the programs are missing, the server does not start, or a migration fails.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::name;
 use super::psql::{self, Psql};
 use crate::servers::error::Error;
-use crate::servers::flat::flat;
 use crate::servers::hold::Hold;
 
 /// The time limit of a drop, which no limit of a test covers.
@@ -24,7 +25,7 @@ const DROP_LIMIT: Duration = Duration::from_secs(60);
 /// pool alone does not keep it.
 ///
 /// `Debug` hides the password, but the serialized form has it.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct Database {
     /// Leads to the database from which this one is created and dropped.
     server: Psql,
@@ -32,10 +33,9 @@ pub struct Database {
     url: String,
     hold: Hold,
     /// Whether the database stays after a failure. Only the process that has created it knows that.
+    #[serde(skip)]
     is_evidence: Option<Arc<AtomicBool>>,
 }
-
-flat!(Database: server, name, url, hold; skip is_evidence);
 
 impl Database {
     pub(super) async fn create(server: &Psql, template: Option<&str>) -> Result<Self, Error> {
@@ -47,6 +47,7 @@ impl Database {
         crate::at_end(move |has_passed| last.end(has_passed));
         let created = server.sql(&create(server, &database.name, template)).await;
         created.map_err(|error| error.below(format!("cannot create a database on {}", server.url)))?;
+        crate::claim_output(database.name());
         crate::comment(format!("database: {url}"));
         Ok(database)
     }
@@ -159,10 +160,8 @@ impl fmt::Debug for Database {
 }
 
 /// A prepared database that tests copy, from [`Database::into_template`].
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Template(Database);
-
-flat!(Template: 0);
 
 impl Template {
     /// Creates a copy for the calling test. The copy also has the template's `ALTER DATABASE .. SET`, and its

@@ -3,10 +3,11 @@
 use std::io::Write;
 use std::path::PathBuf;
 
+use serde::{Deserialize, Serialize};
+
 use super::installation::Installation;
 use super::name::random;
 use crate::servers::error::Error;
-use crate::servers::flat::flat;
 use crate::{Reason, StartOptions};
 
 /// Runs `initdb` with an addition to its sample of `postgresql.conf`. Before version 16, nothing else configures the
@@ -36,14 +37,12 @@ const CTYPE: &str = if cfg!(target_os = "macos") { "--lc-ctype=en_US.UTF-8" } el
 const NETWORK: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
 
 /// A data directory that servers copy.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Data {
     pub(super) path: PathBuf,
     /// Keeps the other users of the machine out, since a superuser can run commands.
     pub(super) password: String,
 }
-
-flat!(Data: path, password);
 
 #[crate::shared(timetrap = "10m", crate = "crate")]
 pub(super) async fn initdb(installation: Installation) -> Result<Data, Error> {

@@ -5,9 +5,10 @@ use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 
+use serde::{Deserialize, Serialize};
+
 use crate::servers::blocking::tethered;
 use crate::servers::error::Error;
-use crate::servers::flat::flat;
 use crate::servers::programs::{Product, ask};
 use crate::servers::versions::Versions;
 use crate::{EnvValue, StartOptions};
@@ -33,7 +34,7 @@ const POSTGRES: Product = Product {
 /// The arguments of `unshare` with which root looks like `nobody`, and still owns its files.
 const UNSHARE: [&str; 2] = ["--map-user=65534", "--map-group=65534"];
 
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Installation {
     pub(super) directory: PathBuf,
     pub(super) version: u32,
@@ -42,8 +43,6 @@ pub(super) struct Installation {
     /// Whether it runs in a user namespace, because only root can reach the programs.
     unshares: bool,
 }
-
-flat!(Installation: directory, version, user, unshares);
 
 impl Installation {
     /// Makes `options` run `program` with the user and the environment of the server.

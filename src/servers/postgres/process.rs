@@ -6,30 +6,34 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::initdb::Data;
 use super::installation::Installation;
 use super::psql::Psql;
 use crate::servers::error::{Error, Result};
-use crate::servers::flat::flat;
 use crate::servers::launch::{Edits, launch};
 use crate::servers::settings::Settings;
 use crate::servers::url::Url;
 use crate::{Peer, Ready, Shutdown, Signal};
 
 /// Settings that hold whatever a distribution or the user has put into `postgresql.conf`.
-const FIXED: &[&str] =
-    &["unix_socket_directories=", "dynamic_shared_memory_type=mmap", "logging_collector=off", "log_destination=stderr"];
+const FIXED: &[&str] = &[
+    "unix_socket_directories=",
+    "dynamic_shared_memory_type=mmap",
+    "logging_collector=off",
+    "restart_after_crash=off",
+    "log_destination=stderr",
+];
 
 /// Tests with equal values share a server.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Config {
     pub(super) installation: Installation,
     pub(super) settings: Settings,
     /// The name and the source of each additional file.
     pub(super) files: Vec<(PathBuf, PathBuf)>,
 }
-
-flat!(Config: installation, settings, files);
 
 /// Says why the user cannot have this setting.
 pub(super) fn objection(name: &str, value: &str) -> Option<&'static str> {

@@ -4,17 +4,18 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::installation::ignored_variables;
 use crate::servers::blocking;
 use crate::servers::error::{Error, Result};
-use crate::servers::flat::flat;
 use crate::servers::url::Url;
 
 /// The time limit of a script. That of the test usually ends it earlier.
 pub(super) const LIMIT: Duration = Duration::from_secs(600);
 
 /// The way to one database of a server.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Psql {
     pub(super) program: PathBuf,
     pub(super) url: Url,
@@ -23,8 +24,6 @@ pub(super) struct Psql {
     /// Whether the server is the user's, and outlives the run.
     pub(super) is_existing: bool,
 }
-
-flat!(Psql: program, url, version, is_existing);
 
 impl Psql {
     pub(super) async fn sql(&self, text: &str) -> Result<String> {
@@ -66,5 +65,5 @@ fn message(stderr: &str) -> String {
     let start = stderr.find("ERROR:  ").and_then(|error| stderr[..error].rfind('\n')).unwrap_or(0);
     let text = stderr[start..].trim();
     let end = text.rfind('\n').filter(|last| text[*last..].starts_with("\nLOCATION:  ")).unwrap_or(text.len());
-    text[..end].replace("psql:<stdin>:", "line ")
+    text[..end].replace("psql:<stdin>:", "the statement that ends in line ")
 }

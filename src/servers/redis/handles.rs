@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use serde::{Deserialize, Serialize};
+
 use super::connection::Connection;
 use crate::Peer;
 use crate::servers::blocking::unblocked;
 use crate::servers::error::Error;
-use crate::servers::flat::flat;
 use crate::servers::hold::Hold;
 use crate::servers::launch::stands_for_peer;
 use crate::servers::url::Url;
@@ -15,16 +16,15 @@ use crate::servers::url::Url;
 ///
 /// It belongs to the test that has asked for it, so a helper may drop this value. To use one database in several tests,
 /// return it from a [shared function](crate::shared). `Debug` hides the password, but the serialized form has it.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub struct RedisDatabase {
     parts: Url,
     url: String,
     hold: Hold,
     /// The server of a plain test outlives that test if a static has its peer.
+    #[serde(skip)]
     _peer: Option<Peer>,
 }
-
-flat!(RedisDatabase: parts, url, hold; skip _peer);
 
 impl RedisDatabase {
     pub(super) fn new(parts: Url, hold: Hold, peer: Option<Peer>) -> Self {

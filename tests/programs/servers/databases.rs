@@ -176,8 +176,28 @@ async fn driven_last_act() -> peer::Result {
 #[peer_test(timetrap = "off")]
 async fn a_crash_of_a_backend_as_the_last_act_fails_the_test() {
     installed("initdb", "postgresql");
-    for signal in ["9", "11"] {
-        let ran = whole_run(driven!("driven_last_act", unhurried).env("SIGNAL", signal)).failed();
+    // The server then exits only after it has given up on a stopped child.
+    let slowly = r#"STOP $(p=$(head -1 postmaster.pid); cut -d" " -f1 /proc/$p/task/$p/children); kill -11"#;
+    for (kill, signal) in [("9", 9), ("11", 11), (slowly, 11)] {
+        let ran = whole_run(driven!("driven_last_act", unhurried).env("SIGNAL", kill)).failed();
         ran.says(&["0 passed; 1 failed", &format!("terminated by signal {signal}")]);
     }
+}
+
+#[peer_test]
+#[ignore = "run by another test"]
+fn driven_neighbours() -> peer::Result {
+    let miss =
+        |table: &str| peer::block_on(async { postgres().database().await?.sql(format!("TABLE\n{table}")).await });
+    miss("mine").unwrap_err();
+    peer::scenario("neighbour", DEADLINE, move || miss("theirs").map_or(Ok(()), Err)).into_result()?;
+    Err("a wrong order".into())
+}
+
+#[peer_test(timetrap = "off")]
+async fn a_report_has_no_error_of_another_test() {
+    installed("initdb", "postgresql");
+    let ran = whole_run(driven!("driven_neighbours", unhurried).env("PEER_FULL_REPORT", "1")).failed();
+    ran.says(&["a wrong order", r#"relation "mine""#]);
+    assert!(!ran.text().contains("theirs") && !ran.text().contains("initdb"), "{}", ran.text());
 }

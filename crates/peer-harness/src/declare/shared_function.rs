@@ -79,7 +79,7 @@ fn normalized(file: &Path) -> PathBuf {
 #[diagnostic::on_unimplemented(
     message = "a shared function cannot take or return `{Self}`, because it runs in another process",
     label = "this type needs `#[derive(Serialize, Deserialize)]`",
-    note = "return ports and paths, and no `Peer`: the servers keep running without their handles"
+    note = "return URLs, ports and paths, and no connection or `Peer`: the servers keep running without their handles"
 )]
 pub trait Transferable: Serialize + DeserializeOwned {}
 

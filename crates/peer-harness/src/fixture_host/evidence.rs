@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 use peer_runtime::api::incident::Judged;
 use peer_runtime::api::verdict::Judgement;
@@ -10,6 +11,22 @@ use peer_runtime::scope::{self, Scope};
 
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
 use crate::run::shared::wire::Checked;
+
+/// The texts that mark lines of output, each with the test that has claimed it.
+static CLAIMS: Mutex<Vec<(String, String)>> = Mutex::new(Vec::new());
+
+pub(super) fn claim(test: String, text: String) {
+    CLAIMS.lock().push((text, test));
+}
+
+/// Leaves out the output that only other tests have claimed.
+pub(super) fn for_test(test: &str, evidence: Remote) -> Remote {
+    let claims = CLAIMS.lock().clone();
+    evidence.without_lines(|line| {
+        let mut owners = claims.iter().filter(|(text, _)| line.contains(text)).peekable();
+        owners.peek().is_some() && owners.all(|(_, owner)| owner != test)
+    })
+}
 
 /// Converts a time that another process has sent.
 pub(super) fn instant(scope: &Scope, time: SystemTime) -> Instant {

@@ -10,17 +10,19 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
 use peer_report::facts::line::Line;
 use peer_runtime::api::verdict::Context;
-use peer_runtime::api::warning::Policy;
-use peer_runtime::os;
+use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::process::{client, host};
 use peer_runtime::scope::{self, Occasion, Scope};
+use peer_runtime::{PeerState, os};
 
 use super::evidence;
 use crate::declare::{Arguments, SharedFunction};
 use crate::event::Note;
+use crate::outcome::Remote;
 use crate::report;
 use crate::run::shared::uses;
 use crate::run::shared::wire::{self, Checked, Opened, Reach, Request};
@@ -29,6 +31,9 @@ use crate::shared_call::FIRST_CALLER;
 
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;
+
+/// How long a server may take to exit after the crash of a child. PostgreSQL waits 5 s for its other children.
+const AFTER_CHILD: Duration = Duration::from_secs(10);
 
 /// How long a host may outlive its run.
 const CLEANUP: Duration = Duration::from_secs(60);
@@ -94,8 +99,13 @@ impl Host {
                 scope::settle(&self.scope);
                 wire::send(stream, &())
             }
-            Request::Diagnose { problem, began, ago } => {
-                wire::send(stream, &evidence::diagnose(&self.scope, problem, began, ago))
+            Request::Claim { test, text } => {
+                evidence::claim(test, text);
+                wire::send(stream, &())
+            }
+            Request::Diagnose { .. } if self.has_only_prepared() => wire::send(stream, &Remote::default()),
+            Request::Diagnose { test, problem, began, ago } => {
+                wire::send(stream, &evidence::for_test(&test, evidence::diagnose(&self.scope, problem, began, ago)))
             }
             Request::Check { began, policy, .. } => wire::send(stream, &self.check(Some(began), policy)),
             Request::CheckRest { policy } => wire::send(stream, &self.check(None, policy)),
@@ -137,6 +147,7 @@ impl Host {
         let scope = &self.scope;
         io_thread::handle().block_on(async {
             scope.come_to_rest().await;
+            self.follow_child_crash().await;
             scope.finish_crashes().await;
         });
         let unchecked = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
@@ -152,8 +163,30 @@ impl Host {
         evidence::checked(scope, all.collect(), began.unwrap_or_else(SystemTime::now))
     }
 
+    /// Whether the function has passed, and all its peers have ended as planned. They explain no failure of a test.
+    fn has_only_prepared(&self) -> bool {
+        let (peers, is_ready) = (self.scope.peers(), matches!(self.result.get(), Some((Opened::Ready(..), _))));
+        is_ready
+            && !peers.is_empty()
+            && peers.iter().all(|peer| matches!(peer.footprint().state, PeerState::Down(_)))
+            && self.scope.incidents().judged(self.scope.since(), Context::Test, Policy::default()).is_empty()
+    }
+
+    /// After a new crash of a child, gives its server time to end, too. Otherwise the end of the run could hide that.
+    async fn follow_child_crash(&self) {
+        let (incidents, since) = (self.scope.incidents(), *self.checked_until.lock());
+        let is_open = || {
+            let new = incidents.judged(since, Context::Test, Policy::default());
+            new.iter().any(|it| it.kind() == Some(Warning::Child)) && !new.iter().any(evidence::is_crash)
+        };
+        let (mut changes, deadline) = (incidents.subscribe(), Deadline::after(AFTER_CHILD));
+        while is_open() && io_thread::within(deadline, changes.changed()).await.is_some() {}
+    }
+
     /// Kills all peers, also if the function is still running. The directories stay only for a user that has failed.
     fn end(&self) {
+        let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
+        let removes = has_passed || self.has_only_prepared();
         let scopes = [&self.scope, scope::root()];
         io_thread::handle().block_on(async {
             for peer in scopes.into_iter().flat_map(Scope::handles) {
@@ -163,10 +196,10 @@ impl Host {
             let too_late = Box::pin(std::future::ready(()));
             Scope::end(&scopes, Occasion::OwnerEnded { why: "the run ended", too_late }).await;
         });
-        let has_passed = !self.has_failed_user.load(Ordering::SeqCst);
         for scope in scopes {
+            let cleared = scope.run_cleanups(has_passed).and(scope.clear_now(removes));
             // The report of a failed user has named the directory.
-            report::print_cleared(scope.name(), scope.clear_now(has_passed).map(|kept| kept.filter(|_| has_passed)));
+            report::print_cleared(scope.name(), cleared.map(|kept| kept.filter(|_| removes)));
         }
     }
 }

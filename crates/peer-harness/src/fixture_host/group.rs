@@ -132,8 +132,12 @@ fn converse(stream: &Arc<UnixStream>, is_first: bool, inputs: &Sender<Input>) {
     let mut rested = SystemTime::UNIX_EPOCH;
     let last = loop {
         match (wire::receive(stream), SCOPE.get()) {
-            (Ok(Request::Diagnose { problem, began, ago }), Some(scope)) => {
-                let _ = wire::send(stream, &diagnose(scope, problem, began, ago));
+            (Ok(Request::Claim { test, text }), _) => {
+                evidence::claim(test, text);
+                let _ = wire::send(stream, &());
+            }
+            (Ok(Request::Diagnose { test, problem, began, ago }), Some(scope)) => {
+                let _ = wire::send(stream, &evidence::for_test(&test, diagnose(scope, problem, began, ago)));
             }
             (Ok(Request::Check { test, began, ended, policy }), Some(scope)) => {
                 // The tests of one process ask one after the other. One wait serves all that had ended before it.

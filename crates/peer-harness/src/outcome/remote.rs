@@ -14,8 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use super::attempt::AttemptOutcome;
 
+/// How many lines a test gets of the peers that went down before it began.
+const LAST_WORDS: usize = 10;
+
 /// The part of an attempt that is about the peers of a shared fixture.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Remote {
     problem: Option<Problem>,
     invalid_histories: Vec<InvalidHistory>,
@@ -56,8 +59,22 @@ impl Remote {
     pub(crate) fn during(mut self, span: Duration, age: Duration) -> Self {
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics.retain(|panic| panic.before <= span || has_exited(panic));
-        let rebased = |line: Line| Some(Line { at: (line.at + span).checked_sub(age)?, ..line });
-        Self { output: self.output.into_iter().filter_map(rebased).collect(), ..self }
+        let (earlier, later): (Vec<_>, Vec<_>) = self.output.into_iter().partition(|line| line.at + span < age);
+        let is_down = |line: &Line| self.exits.iter().any(|exit| *exit.node.name == line.node && exit.before > span);
+        let last_words: Vec<_> = earlier.into_iter().rev().filter(is_down).take(LAST_WORDS).collect();
+        let rebased = |line: Line| Line { at: (line.at + span).saturating_sub(age), ..line };
+        Self { output: last_words.into_iter().rev().chain(later).map(rebased).collect(), ..self }
+    }
+
+    /// Leaves out the lines that are foreign to a test, with their indented continuations. A crash may have its cause in any
+    /// line, so all stay after one.
+    pub(crate) fn without_lines(mut self, is_foreign: impl Fn(&str) -> bool) -> Self {
+        let mut is_left_out = false;
+        self.output.retain(|line| {
+            is_left_out = is_left_out && line.text.starts_with(char::is_whitespace) || is_foreign(&line.text);
+            !(is_left_out && self.exits.is_empty() && self.panics.is_empty())
+        });
+        self
     }
 
     /// Returns the outcome of a hook that has failed in the host.
@@ -102,6 +119,11 @@ impl Remote {
         sort::by_key(&mut attempt.output, |line| line.at);
         attempt.invalid_histories.extend(self.invalid_histories);
         attempt.comments.extend(self.comments);
+        if matches!(self.problem, Some(Problem::UnnoticedCrash(_))) {
+            attempt
+                .comments
+                .push("a test that is meant to crash a shared server needs its own server instead".to_owned());
+        }
         attempt
             .comments
             .extend(self.directory.map(|it| format!("the directory of its shared servers: {}", it.display())));

@@ -17,6 +17,7 @@ use peer_runtime::os::{self, loader, processes};
 use peer_runtime::process::client;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
+use peer_runtime::scope::Scope;
 use rustix::fs::{FlockOperation, flock};
 use serde::de::DeserializeOwned;
 
@@ -83,16 +84,20 @@ impl Client {
         let _ = UnixStream::connect(&self.address.socket).and_then(|it| ask::<()>(&it, &Request::Drain, Some(DRAIN)));
     }
 
-    /// Adds what the host's peers did to a test that began at `since` and failed at `failed_at`.
-    pub(super) fn add_evidence(&self, attempt: &mut Attempt, since: Instant, failed_at: Instant) {
+    /// Adds what the host's peers did to a test that has failed at `failed_at`.
+    pub(super) fn add_evidence(&self, attempt: &mut Attempt, test: &Scope, failed_at: Instant) {
         let problem = match attempt.problem.as_ref().filter(|problem| problem.may_have_cause()).map(Problem::innermost)
         {
             None => return,
             Some(Problem::Rank(failure)) => Problem::error(&failure.message),
             Some(problem) => problem.clone(),
         };
-        let request =
-            Request::Diagnose { problem, began: SystemTime::now() - since.elapsed(), ago: failed_at.elapsed() };
+        let request = Request::Diagnose {
+            test: test.name().to_owned(),
+            problem,
+            began: SystemTime::now() - test.since().elapsed(),
+            ago: failed_at.elapsed(),
+        };
         match self.ask::<Remote>(&request, Some(DIAGNOSIS)) {
             Ok(remote) => remote.add_to(attempt),
             Err(_) => attempt.comments.push(self.lost().to_string()),
@@ -113,8 +118,9 @@ impl Client {
 
     /// Sends a request to check the host's peers.
     pub(super) fn check(&self, request: &Request) -> Checked {
-        // The loss of a hook's host is reported when the client closes.
-        let lost = || (!self.address.is_hook).then(|| self.lost().into());
+        // The loss of a hook's host is reported when the client closes. The servers of a killed run end before its tests.
+        let has_run = || self.address.socket.exists() || processes::Seen::read(Run::whole().pid).is_some();
+        let lost = || (!self.address.is_hook && has_run()).then(|| self.lost().into());
         self.query(request).unwrap_or_else(|| Checked { failures: Vec::from_iter(lost()), ..Checked::default() })
     }
 

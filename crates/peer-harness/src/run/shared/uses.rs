@@ -62,6 +62,16 @@ fn of(scope: &Scope) -> Clients {
     scope.and_outer().filter_map(|scope| all.get(&scope.id())).flat_map(Clients::clone).collect()
 }
 
+/// Leaves the servers of functions out of the report of `scope`. The exit of the process still checks them.
+pub(crate) fn forget_functions(scope: &Scope) {
+    OF_SCOPES.lock().entry(scope.id()).and_modify(|used| used.retain(|address, _| address.is_hook));
+}
+
+pub(crate) fn claim(scope: &Scope, text: String) {
+    let request = Request::Claim { test: scope.name().to_owned(), text };
+    of(scope).values().for_each(|client| _ = client.query::<()>(&request));
+}
+
 pub(crate) fn has_any(scope: &Scope) -> bool {
     !of(scope).is_empty()
 }
@@ -105,7 +115,7 @@ fn joined(all: impl Iterator<Item = Checked>) -> Checked {
 
 /// Adds what the shared servers did to the attempt that has failed in `scope`.
 pub(crate) fn add_evidence(scope: &Scope, attempt: &mut Attempt, failed_at: Instant) {
-    of(scope).values().for_each(|client| client.add_evidence(attempt, scope.since(), failed_at));
+    of(scope).values().for_each(|client| client.add_evidence(attempt, scope, failed_at));
 }
 
 /// The name and the last output of each shared function that this process has used.

@@ -37,7 +37,9 @@ pub(crate) enum Request {
     Drain,
     /// A test has failed `ago`. The reply is a [`Remote`]. The time at which the test `began` is absolute, so that a
     /// delay of the request does not hide its first events.
-    Diagnose { problem: Problem, began: SystemTime, ago: Duration },
+    Diagnose { test: String, problem: Problem, began: SystemTime, ago: Duration },
+    /// The lines of output that contain `text` are about `test`. The reply is `()`.
+    Claim { test: String, text: String },
     /// A test has ended with this policy. The reply is [`Checked`].
     Check { test: String, began: SystemTime, ended: SystemTime, policy: Policy },
     /// Of a function: a process that has called it is exiting. The reply is [`Checked`], with what no test has seen.
