@@ -18,7 +18,7 @@ pages! {
     hosts: "hosts.md"
 }
 
-#[cfg(feature = "servers")]
+#[cfg(all(feature = "faults", feature = "servers"))]
 pages! {
     database: "database.md"
 }

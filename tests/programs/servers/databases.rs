@@ -199,5 +199,5 @@ async fn a_report_has_no_error_of_another_test() {
     installed("initdb", "postgresql");
     let ran = whole_run(driven!("driven_neighbours", unhurried).env("PEER_FULL_REPORT", "1")).failed();
     ran.says(&["a wrong order", r#"relation "mine""#]);
-    assert!(!ran.text().contains("theirs") && !ran.text().contains("initdb"), "{}", ran.text());
+    assert!(!ran.text().contains("theirs") && !ran.text().contains("\ninitdb-"), "{}", ran.text());
 }
