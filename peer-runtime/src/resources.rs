@@ -1,6 +1,7 @@
 //! The directories, ports and segments that a scope owns on this machine.
 
 mod annex;
+mod disposable;
 pub mod planted;
 mod ports;
 mod priv_dir;

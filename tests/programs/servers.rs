@@ -1,5 +1,6 @@
 //! `peer::servers`, with the real programs.
 
+mod containers;
 mod databases;
 mod existing;
 mod faults;

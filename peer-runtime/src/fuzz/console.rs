@@ -94,7 +94,10 @@ fn check_reports(text: &[u8], mut cuts: Cuts) {
         });
         assert_eq!(whole, in_pieces);
         assert!(
-            whole.iter().find(|found| **found != Found::ErrorLine).is_none_or(|first| matches!(first, Found::New(_))),
+            whole
+                .iter()
+                .find(|found| !matches!(found, Found::Sign(_)))
+                .is_none_or(|first| matches!(first, Found::New(_))),
             "{whole:?}"
         );
     }

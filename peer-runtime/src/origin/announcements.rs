@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::timeouts::LOOK_AT_CRASH;
@@ -14,10 +14,13 @@ use peer_base::util::timeouts::LOOK_AT_CRASH;
 use super::journal::Source;
 use crate::api::incident::PrintedCrash;
 use crate::api::options::Crashes;
-use crate::diag::foreign::crashes::{Fate, Found, Kind, Reader, Report};
+use crate::diag::foreign::crashes::{Fate, Found, Kind, Reader, Report, Sign};
 
 /// How many distinct reports of one process can delay a request.
 const SITES: usize = 64;
+
+/// How long the reset of a server may take. PostgreSQL gives its children 5 s, and then kills them.
+pub(super) const RESET: Duration = Duration::from_secs(15);
 
 pub(super) struct Announcements {
     node: Arc<str>,
@@ -41,12 +44,28 @@ pub(super) struct Announcements {
     error_line: Option<Instant>,
     /// When the process last announced that it may end.
     may_end: Option<Instant>,
+    /// When the server began a reset that it has not finished.
+    reset: Option<Instant>,
 }
 
 impl Announcements {
     pub(super) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
         let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
-        Self { node, pid, crashes, streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end }
+        Self {
+            node,
+            pid,
+            crashes,
+            streams,
+            is_asked,
+            first,
+            newest,
+            has_halted,
+            survived,
+            panic,
+            error_line,
+            may_end,
+            reset: None,
+        }
     }
 
     /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun, or `None`
@@ -69,7 +88,9 @@ impl Announcements {
                     *printed.report.lock() = Some(report);
                 }
                 (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
-                (Found::ErrorLine, _) => self.error_line = Some(Instant::now()),
+                (Found::Sign(Sign::Error), _) => self.error_line = Some(Instant::now()),
+                (Found::Sign(Sign::ResetBegins), _) => self.reset = Some(Instant::now()),
+                (Found::Sign(Sign::ResetEnds), _) => self.reset = None,
                 (_, None) => {}
             }
         }
@@ -118,6 +139,11 @@ impl Announcements {
     /// Whether the process has recently announced that it may end.
     pub(super) fn may_end(&self) -> bool {
         is_recent(self.may_end)
+    }
+
+    /// Whether the server has lost a child, and has yet to show whether it survives that.
+    pub(super) fn is_in_reset(&self) -> bool {
+        self.reset.is_some_and(|since| since.elapsed() < RESET)
     }
 
     /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
@@ -223,6 +249,15 @@ mod tests {
         (announcements.may_end, announcements.panic) = (None, None);
         assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).unwrap().len(), 1);
         assert!(!announcements.may_end() && !announcements.may_be_panicking());
+    }
+
+    #[test]
+    fn a_reset_is_no_incident_and_lasts_until_the_server_starts_again() {
+        let mut announcements = after("");
+        let begun = announcements.read(Source::Console, b"[7] LOG:  terminating any other active server processes\n");
+        assert!(begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end());
+        announcements.read(Source::Console, b"[7] LOG:  all server processes terminated; reinitializing\n");
+        assert!(!announcements.is_in_reset());
     }
 
     #[test]

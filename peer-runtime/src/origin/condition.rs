@@ -7,6 +7,7 @@ use peer_base::util::timeouts::{Deadline, LOOK_AT_CRASH};
 use peer_keeper::wire::{CheckDepth, Condition};
 use peer_node::protocol::wire::message::{self, ToPeer};
 
+use super::announcements::RESET;
 use super::incarnation::Incarnation;
 use super::kind::PeerKind;
 use crate::api::options::Connection;
@@ -32,6 +33,7 @@ const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
 /// test stopped it in between, the stop would hide the error. A kill does not wait, because it is meant to interrupt work.
 pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
     let (busy, ending) = (Deadline::after(BUSY), Deadline::after(BUSY + LOOK_AT_CRASH));
+    let reset = Deadline::after(BUSY + RESET);
     // A node without `main` has no code whose return could end it.
     let peers = peers.iter().filter(|peer| peer.identity.kind != PeerKind::Node);
     for (peer, before) in peers.map(|peer| (peer, peer.process.busy())).collect::<Vec<_>>() {
@@ -40,7 +42,9 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
             io_thread::sleep(BETWEEN_LOOKS_AT_BUSY).await;
         }
         io_thread::run(io_thread::arrived()).await;
-        while !ending.left().is_zero() && !peer.process.has_ended() && has_announced_end(peer) {
+        let may_end = || !ending.left().is_zero() && has_announced_end(peer);
+        let is_in_reset = || !reset.left().is_zero() && peer.console.announcements.lock().is_in_reset();
+        while !peer.process.has_ended() && (may_end() || is_in_reset()) {
             io_thread::sleep(BETWEEN_LOOKS).await;
         }
     }

@@ -1,5 +1,7 @@
 //! Identifies the test run. Under nextest, a run consists of many test processes.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use peer_base::util::setting;
@@ -43,6 +45,21 @@ impl Run {
     /// Whether the run goes on after this process has exited.
     pub fn outlives_this_process(&self) -> bool {
         self.pid != std::process::id()
+    }
+
+    /// Returns the name that all processes of the run give to the file for `key`.
+    pub fn file_name(&self, prefix: &str, key: impl Hash) -> String {
+        let mut hasher = DefaultHasher::new();
+        (&self.id, key).hash(&mut hasher);
+        format!("{prefix}{}-{:016x}", self.pid, hasher.finish())
+    }
+
+    /// Lists the files in `directory` that have the [`file_name`](Self::file_name) of a run that has ended.
+    pub fn stale_files(directory: &Path, prefix: &str) -> impl Iterator<Item = PathBuf> {
+        let run_of = move |name: &str| name.strip_prefix(prefix)?.split_once('-')?.0.parse().ok();
+        let all = std::fs::read_dir(directory).into_iter().flatten().flatten();
+        all.filter(move |file| file.file_name().to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none()))
+            .map(|file| file.path())
     }
 
     /// Rustdoc, or a wrapper that has this executable among its arguments, may stand between cargo and the test. Any other

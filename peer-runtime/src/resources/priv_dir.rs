@@ -10,6 +10,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::annex::Annex;
+use super::disposable::Disposable;
 use super::{priv_dir_name, retention};
 use crate::os::directory::remove;
 use crate::os::processes::Seen;
@@ -27,6 +28,7 @@ pub(crate) struct PrivDir {
     given: OnceLock<PathBuf>,
     state: Mutex<PrivDirState>,
     keep: AtomicBool,
+    disposable: Mutex<Option<Disposable>>,
     pub(crate) annex: Annex,
     /// Returns the process whose exit ends the run.
     runner: fn() -> u32,
@@ -50,6 +52,7 @@ impl PrivDir {
             given: OnceLock::new(),
             state: Mutex::new(PrivDirState::Unnamed),
             keep: AtomicBool::new(false),
+            disposable: Mutex::new(None),
             annex: Annex::default(),
             runner,
         }
@@ -144,6 +147,13 @@ impl PrivDir {
 
     pub(crate) fn keep(&self) {
         self.keep.store(true, Ordering::Relaxed);
+        self.disposable.lock().take();
+    }
+
+    /// Lets a later run remove the directory if this process is killed, unless the directory is to be kept.
+    pub(crate) fn make_disposable(&self) {
+        let mut disposable = self.disposable.lock();
+        *disposable = self.made().filter(|_| !self.is_kept()).and_then(|path| Disposable::mark(&path));
     }
 
     /// Removes the directory, or returns its path if it is to be kept. Fails if the directory cannot be removed.

@@ -44,7 +44,7 @@ fn is_running(process: &str) -> bool {
     pid.is_some_and(|pid| identity(pid) == process)
 }
 
-fn attribute(path: &Path, name: &str) -> Option<String> {
+pub(super) fn attribute(path: &Path, name: &str) -> Option<String> {
     let mut value = [0_u8; 512];
     let length = lgetxattr(path, name, &mut value).ok()?;
     String::from_utf8(value[..length].to_vec()).ok()

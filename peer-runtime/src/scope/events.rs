@@ -41,7 +41,7 @@ impl PeerEvents for Scope {
                 let Some(listener) = &self.0.listener else {
                     // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
                     self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
-                    self.0.resources.priv_dir.keep();
+                    self.keep_directory();
                     if !program::may_exit_after_crash() {
                         return;
                     }

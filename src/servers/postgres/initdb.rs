@@ -36,6 +36,9 @@ const CTYPE: &str = if cfg!(target_os = "macos") { "--lc-ctype=en_US.UTF-8" } el
 /// Admits the clients of a test network.
 const NETWORK: &[u8] = b"host all,replication all 198.19.0.0/16 md5\n";
 
+const NAMELESS_USER: &str = "
+help: PostgreSQL needs a user with a name; for `docker run --user`, add `-v /etc/passwd:/etc/passwd:ro`, or run as root";
+
 /// A data directory that servers copy.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct Data {
@@ -59,7 +62,8 @@ pub(super) async fn initdb(installation: Installation) -> Result<Data, Error> {
     let reason = peer.gone().await;
     if reason != Reason::Exited(0) {
         let output: String = peer.output().iter().map(|line| format!("\n{}", line.text())).collect();
-        return Err(Error::new(format!("`{}` failed: {reason}{output}", program.display())));
+        let help = if output.contains("could not look up effective user ID") { NAMELESS_USER } else { "" };
+        return Err(Error::new(format!("`{}` failed: {reason}{output}{help}", program.display())));
     }
     let path = peer.priv_dir()?.join("data");
     let rules = path.join("pg_hba.conf");

@@ -23,10 +23,11 @@ const POSTGRES: Product = Product {
         "/usr/libexec/postgresql*",
         "/usr/local/pgsql/bin",
         "/opt/homebrew/opt/postgresql*/bin",
-        "/opt/homebrew/opt/libpq/bin",
+        "/opt/homebrew/opt/libpq*/bin",
         "/usr/local/opt/postgresql*/bin",
-        "/usr/local/opt/libpq/bin",
+        "/usr/local/opt/libpq*/bin",
         "/home/linuxbrew/.linuxbrew/opt/postgresql*/bin",
+        "/home/linuxbrew/.linuxbrew/opt/libpq*/bin",
         "/Applications/Postgres.app/Contents/Versions/*/bin",
     ],
 };
@@ -111,8 +112,9 @@ fn how_to_install(versions: Versions) -> String {
     let [apt, dnf, brew, conda] =
         ["-", "", "@", "="].map(|sign| versions.newest().map(|major| format!("{sign}{major}")).unwrap_or_default());
     format!(
-        "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server`, `brew install postgresql{brew}` \
-         or `conda install postgresql{conda}`; https://www.postgresql.org/download/ has packages of all versions"
+        "run `apt-get install postgresql{apt}`, `dnf install postgresql{dnf}-server postgresql{dnf}-contrib`, \
+         `brew install postgresql{brew}` or `conda install -c conda-forge postgresql{conda}`; \
+         https://www.postgresql.org/download/ has packages of all versions"
     )
 }
 

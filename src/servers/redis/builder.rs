@@ -22,7 +22,7 @@ use crate::{Peer, Ready, StartOptions};
 const REDIS: Product = Product {
     name: "Redis or Valkey",
     bin_variable: "PEER_REDIS_BIN",
-    places: &["/opt/homebrew/opt/redis*/bin", "/usr/local/opt/redis*/bin"],
+    places: &["/opt/homebrew/opt/redis*/bin", "/usr/local/opt/redis*/bin", "/home/linuxbrew/.linuxbrew/opt/redis*/bin"],
 };
 
 /// Begins to describe a Redis or Valkey [database](Redis::database) or [server](Redis::start).
@@ -160,7 +160,10 @@ fn objection(name: &str, value: &str) -> Option<&'static str> {
 
 #[crate::shared(crate = "crate")]
 async fn find_redis(versions: Versions) -> Result<PathBuf, Error> {
-    let help = "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
-        `conda install redis-server`";
-    Ok(REDIS.choose(REDIS.programs(&["redis-server", "valkey-server"]), versions, help)?.0)
+    let conda = versions.newest().map(|major| format!("={major}")).unwrap_or_default();
+    let help = format!(
+        "run `apt-get install redis-server`, `dnf install valkey`, `brew install redis` or \
+         `conda install -c conda-forge redis-server{conda}`"
+    );
+    Ok(REDIS.choose(REDIS.programs(&["redis-server", "valkey-server"]), versions, &help)?.0)
 }

@@ -168,8 +168,11 @@ async fn a_copy_has_the_rights_and_settings_of_its_template() -> peer::Result {
 #[peer_test]
 #[ignore = "run by another test"]
 async fn driven_last_act() -> peer::Result {
-    let db = postgres().database().await?;
-    drop(db.sql(format!("COPY (SELECT) TO PROGRAM 'kill -{} $PPID'", variable("SIGNAL"))).await);
+    let kill = format!("COPY (SELECT) TO PROGRAM 'kill -{} $PPID'", variable("SIGNAL"));
+    match &*variable("SERVER") {
+        "own" => drop(postgres().start().await?.sql(kill).await),
+        _ => drop(postgres().database().await?.sql(kill).await),
+    }
     Ok(())
 }
 
@@ -177,9 +180,12 @@ async fn driven_last_act() -> peer::Result {
 async fn a_crash_of_a_backend_as_the_last_act_fails_the_test() {
     installed("initdb", "postgresql");
     // The server then exits only after it has given up on a stopped child.
-    let slowly = r#"STOP $(p=$(head -1 postmaster.pid); cut -d" " -f1 /proc/$p/task/$p/children); kill -11"#;
-    for (kill, signal) in [("9", 9), ("11", 11), (slowly, 11)] {
-        let ran = whole_run(driven!("driven_last_act", unhurried).env("SIGNAL", kill)).failed();
+    let slowly = r#"STOP $(p=$(head -1 postmaster.pid); cut -d" " -f1 /proc/$p/task/$p/children); kill -"#;
+    let cases =
+        [("shared", "", 9), ("shared", "", 11), ("shared", slowly, 9), ("shared", slowly, 11), ("own", slowly, 9)];
+    for (server, before, signal) in cases {
+        let mut test = driven!("driven_last_act", unhurried);
+        let ran = whole_run(test.env("SERVER", server).env("SIGNAL", format!("{before}{signal}"))).failed();
         ran.says(&["0 passed; 1 failed", &format!("terminated by signal {signal}")]);
     }
 }

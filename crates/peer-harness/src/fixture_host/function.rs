@@ -10,11 +10,10 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::Deadline;
 use peer_base::util::{io_thread, threads};
 use peer_report::facts::line::Line;
 use peer_runtime::api::verdict::Context;
-use peer_runtime::api::warning::{Policy, Warning};
+use peer_runtime::api::warning::Policy;
 use peer_runtime::process::{client, host};
 use peer_runtime::scope::{self, Occasion, Scope};
 use peer_runtime::{PeerState, os};
@@ -31,9 +30,6 @@ use crate::shared_call::FIRST_CALLER;
 
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;
-
-/// How long a server may take to exit after the crash of a child. PostgreSQL waits 5 s for its other children.
-const AFTER_CHILD: Duration = Duration::from_secs(10);
 
 /// How long a host may outlive its run.
 const CLEANUP: Duration = Duration::from_secs(60);
@@ -115,6 +111,9 @@ impl Host {
             }
             Request::Keep => {
                 self.has_failed_user.store(true, Ordering::SeqCst);
+                if !self.has_only_prepared() {
+                    self.scope.keep_directory();
+                }
                 wire::send(stream, &())
             }
             Request::Close(_) => Err(io::ErrorKind::InvalidInput.into()),
@@ -129,6 +128,7 @@ impl Host {
                 Ok(value) => Opened::Ready(value, Policy::default()),
                 Err(problem) => Opened::Refused(Box::new(problem.into())),
             };
+            self.scope.make_directory_disposable();
             // The panic of a task belongs to no test, so it is printed, as are all later ones.
             let printed = |line: Line| report::print_note(self.scope.name(), &Note::Problem(line.text));
             self.scope.panics().take(true).into_iter().for_each(printed);
@@ -147,7 +147,6 @@ impl Host {
         let scope = &self.scope;
         io_thread::handle().block_on(async {
             scope.come_to_rest().await;
-            self.follow_child_crash().await;
             scope.finish_crashes().await;
         });
         let unchecked = std::mem::replace(&mut *self.checked_until.lock(), Instant::now());
@@ -170,17 +169,6 @@ impl Host {
             && !peers.is_empty()
             && peers.iter().all(|peer| matches!(peer.footprint().state, PeerState::Down(_)))
             && self.scope.incidents().judged(self.scope.since(), Context::Test, Policy::default()).is_empty()
-    }
-
-    /// After a new crash of a child, gives its server time to end, too. Otherwise the end of the run could hide that.
-    async fn follow_child_crash(&self) {
-        let (incidents, since) = (self.scope.incidents(), *self.checked_until.lock());
-        let is_open = || {
-            let new = incidents.judged(since, Context::Test, Policy::default());
-            new.iter().any(|it| it.kind() == Some(Warning::Child)) && !new.iter().any(evidence::is_crash)
-        };
-        let (mut changes, deadline) = (incidents.subscribe(), Deadline::after(AFTER_CHILD));
-        while is_open() && io_thread::within(deadline, changes.changed()).await.is_some() {}
     }
 
     /// Kills all peers, also if the function is still running. The directories stay only for a user that has failed.

@@ -1,9 +1,7 @@
 //! Chooses the one process of a run that prints a line.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::{fs, io};
 
-use peer_runtime::os::processes::Seen;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
 
@@ -14,9 +12,7 @@ const PREFIX: &str = "noted-";
 pub(super) fn is_first(key: &str) -> bool {
     let run = Run::whole();
     let directory = user_dir::path();
-    let mut hasher = DefaultHasher::new();
-    (&run.id, key).hash(&mut hasher);
-    let turn = directory.join(format!("{PREFIX}{}-{:016x}", run.pid, hasher.finish()));
+    let turn = directory.join(run.file_name(PREFIX, key));
     // In a run of one executable, only the host of a shared function can have taken the turn.
     if !run.outlives_this_process() {
         return !turn.exists();
@@ -27,12 +23,7 @@ pub(super) fn is_first(key: &str) -> bool {
     if let Err(error) = fs::File::create_new(turn) {
         return error.kind() != io::ErrorKind::AlreadyExists;
     }
-    let run_of = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok();
-    for file in fs::read_dir(directory).into_iter().flatten().flatten() {
-        if file.file_name().to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none()) {
-            // Another process may be removing the files of that run, too.
-            let _ = fs::remove_file(file.path());
-        }
-    }
+    // Ignore errors: another process may be removing the same files.
+    Run::stale_files(&directory, PREFIX).for_each(|file| drop(fs::remove_file(file)));
     true
 }

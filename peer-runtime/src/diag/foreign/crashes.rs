@@ -8,6 +8,7 @@ mod report;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use formats::Sign;
 pub(crate) use reader::{Found, Reader};
 pub(crate) use report::Fate;
 pub use report::{Kind, Report};
@@ -15,7 +16,7 @@ pub use report::{Kind, Report};
 /// Whether `line` is the first line of a report.
 pub(crate) fn begins_report(line: &str) -> bool {
     let (mut reader, mut has_begun) = (Reader::default(), false);
-    reader.read(format!("{line}\n").as_bytes(), &mut |found| has_begun |= found != Found::ErrorLine);
+    reader.read(format!("{line}\n").as_bytes(), &mut |found| has_begun |= !matches!(found, Found::Sign(_)));
     has_begun
 }
 

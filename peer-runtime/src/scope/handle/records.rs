@@ -99,6 +99,15 @@ impl Scope {
         self.0.resources.priv_dir.made()
     }
 
+    /// Lets a later run remove the directory if this process is killed before a call of `keep_directory`.
+    pub fn make_directory_disposable(&self) {
+        self.0.resources.priv_dir.make_disposable();
+    }
+
+    pub fn keep_directory(&self) {
+        self.0.resources.priv_dir.keep();
+    }
+
     /// Records that the test uses shared servers of another process, which have this directory.
     pub fn add_shared_directory(&self, directory: PathBuf) {
         self.0.records.shared_directories.lock().push(directory);

@@ -1,14 +1,12 @@
 //! The files through which the processes of a run find a host, and remember its failures.
 
-use std::ffi::OsString;
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::Hash;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use peer_base::util::name;
 use peer_node::api::codec;
-use peer_runtime::os::processes::Seen;
 use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
 
@@ -19,10 +17,8 @@ use crate::runner;
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";
 
-fn in_run(Run { pid, id }: &Run, key: impl Hash) -> PathBuf {
-    let mut hasher = DefaultHasher::new();
-    (id, key).hash(&mut hasher);
-    user_dir::for_sockets().join(format!("{PREFIX}{pid}-{:016x}", hasher.finish()))
+fn in_run(run: &Run, key: impl Hash) -> PathBuf {
+    user_dir::for_sockets().join(run.file_name(PREFIX, key))
 }
 
 fn path(init: &str, test: Option<&str>) -> PathBuf {
@@ -62,13 +58,10 @@ pub(crate) fn kept_failures(init: &str, test: &str) -> Option<Failures> {
 
 /// Removes the files of runs that have ended. Until then, the socket of a killed host tells the run's tests of the loss.
 pub(super) fn remove_stale(directory: &Path) {
-    let run_of = |name: &str| name.strip_prefix(PREFIX)?.split_once('-')?.0.parse().ok();
-    let has_ended = |name: OsString| name.to_str().and_then(run_of).is_some_and(|pid| Seen::read(pid).is_none());
-    let all = fs::read_dir(directory).into_iter().flatten().flatten();
-    for socket in all.filter(|entry| has_ended(entry.file_name())) {
-        if UnixStream::connect(socket.path()).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
+    for socket in Run::stale_files(directory, PREFIX) {
+        if UnixStream::connect(&socket).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             // A socket that cannot be removed does no harm.
-            let _ = fs::remove_file(socket.path());
+            let _ = fs::remove_file(socket);
         }
     }
 }

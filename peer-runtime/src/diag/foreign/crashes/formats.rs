@@ -24,6 +24,29 @@ const HEAP_FUNCTIONS: [&str; 9] = [
 /// The width to which bash pads the description of a signal.
 const BASH_COLUMN: usize = 24;
 
+/// A line that is no report, but tells whether the process is about to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sign {
+    /// A line that begins with `Error: `, which Rust prints when `main` has returned an error.
+    Error,
+    /// A server has lost a child, and waits for the end of its other children. It then exits or starts new ones.
+    ResetBegins,
+    ResetEnds,
+}
+
+/// The messages of PostgreSQL's main process.
+pub(super) const RESETS: [(&str, Sign); 2] = [
+    ("terminating any other active server processes", Sign::ResetBegins),
+    ("all server processes terminated; reinitializing", Sign::ResetEnds),
+];
+
+impl Sign {
+    pub(super) fn of(line: &str) -> Option<Self> {
+        let reset = RESETS.iter().find(|(message, _)| line.ends_with(message)).map(|(_, sign)| *sign);
+        line.starts_with("Error: ").then_some(Self::Error).or(reset)
+    }
+}
+
 /// What the lines after the first one add to a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rest {

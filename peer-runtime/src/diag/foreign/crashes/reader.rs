@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::formats::{FORMATS, Line, Rest};
+use super::formats::{FORMATS, Line, RESETS, Rest, Sign};
 use super::report::{Fate, Kind, Report};
 use crate::os;
 use crate::util::lines;
@@ -21,8 +21,7 @@ pub(crate) enum Found {
     Revised(Report),
     /// The report was Python's way to obey a signal, and is no crash.
     Withdrawn,
-    /// A line that begins with `Error: `. It is no report, but Rust prints it when `main` has returned an error.
-    ErrorLine,
+    Sign(Sign),
 }
 
 #[derive(Debug, Default)]
@@ -103,8 +102,8 @@ impl Reader {
         if self.continue_report(whole, found) || !markers.iter().any(|marker| os::contains(line, marker)) {
             return;
         }
-        if whole.starts_with("Error: ") {
-            found(Found::ErrorLine);
+        if let Some(sign) = Sign::of(whole) {
+            found(Found::Sign(sign));
         }
         let begun = FORMATS.iter().find_map(|format| {
             let mut splits =
@@ -241,5 +240,6 @@ pub(super) fn markers_in(bytes: &[u8]) -> Vec<&'static str> {
             }
         }
     }
+    found.extend(RESETS.iter().map(|(marker, _)| *marker).filter(|marker| os::contains(bytes, marker)));
     found
 }

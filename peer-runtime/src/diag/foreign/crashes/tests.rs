@@ -10,7 +10,7 @@ fn read_in_pieces(text: &str, size: usize) -> Vec<Report> {
         Found::New(report) => reports.push(report),
         Found::Revised(report) => *reports.last_mut().unwrap() = report,
         Found::Withdrawn => drop(reports.pop()),
-        Found::ErrorLine => {}
+        Found::Sign(_) => {}
     };
     text.as_bytes().chunks(size).for_each(|piece| reader.read(piece, &mut found));
     reader.finish(&mut found);
