@@ -184,7 +184,8 @@ impl Announcements {
     /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
     /// is a normal result.
     pub(super) fn has_failed_unasked(&self, exit: &Reason) -> bool {
-        !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && is_recent(self.error_line))
+        let has_error = is_recent(self.error_line) || self.is_in_reset();
+        !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)
     }
 
     fn is_doomed_by(&self, report: &Report) -> bool {
@@ -256,6 +257,7 @@ mod tests {
         let mut announcements = after("");
         let begun = announcements.read(Source::Console, b"[7] LOG:  terminating any other active server processes\n");
         assert!(begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end());
+        assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
         announcements.read(Source::Console, b"[7] LOG:  all server processes terminated; reinitializing\n");
         assert!(!announcements.is_in_reset());
     }

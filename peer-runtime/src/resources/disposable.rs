@@ -1,4 +1,4 @@
-//! Marks a directory that nobody needs once its process has ended, and removes those of earlier processes.
+//! Marks a directory that nobody needs once its process and its run have ended, and removes those of earlier runs.
 //!
 //! Shared servers are cleaned up after their runner has exited. A container that ends with the runner leaves no time for
 //! that. The process holds a lock, which other containers can see, unlike its pid.
@@ -8,7 +8,7 @@ use std::path::Path;
 
 use rustix::fs::{FlockOperation, XattrFlags, flock, fremovexattr, fsetxattr};
 
-use super::retention::attribute;
+use super::retention::{attribute, has_running_run};
 use crate::os::{directory, secure_dir};
 
 /// Its value is the directory's name, so a directory that the user has renamed stays.
@@ -45,11 +45,33 @@ fn sweep(parent: &Path) {
         // The owner may remove the mark and release the lock after the first check.
         if is_marked(&path)
             && secure_dir::is_own(&path)
+            && !has_running_run(&path)
             && let Some(_lock) = lock(&path)
             && is_marked(&path)
         {
             // The next run tries again.
             let _ = directory::remove(&path);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::retention;
+    use super::*;
+
+    #[test]
+    fn a_directory_stays_while_it_is_locked_or_its_run_goes_on() {
+        let parent = std::env::temp_dir().join(peer_base::util::name::random_name("peer-disposable"));
+        secure_dir::create(&parent).unwrap();
+        let all = ["locked", "in_run", "abandoned"].map(|name| parent.join(name));
+        all.iter().for_each(|path| secure_dir::create(path).unwrap());
+        retention::mark(&all[1], u32::MAX, std::process::id());
+        let marks = all.each_ref().map(|path| Disposable::mark(path));
+        // A kill releases the lock, and leaves the mark.
+        marks[1..].iter().flatten().for_each(|mark| flock(&mark.0, FlockOperation::Unlock).unwrap());
+        sweep(&parent);
+        assert_eq!(all.map(|path| path.exists()), [true, true, marks[2].is_none()]);
+        fs::remove_dir_all(parent).unwrap();
     }
 }

@@ -68,6 +68,11 @@ pub(super) fn mark(directory: &Path, process: u32, runner: u32) {
     let _ = lsetxattr(directory, MARK, mark.as_bytes(), XattrFlags::empty());
 }
 
+/// Whether the run that has marked `directory` is visible from here, and still goes on.
+pub(super) fn has_running_run(directory: &Path) -> bool {
+    attribute(directory, MARK).is_some_and(|mark| mark.split('/').nth(1).is_some_and(is_running))
+}
+
 /// Returns true only to the first caller in a run. Under nextest, each test would otherwise list the directory.
 pub(super) fn is_first_in_run(parent: &Path, runner: u32) -> bool {
     let run = identity(runner);

@@ -73,6 +73,11 @@ fn each_report_has_the_output_and_the_logs_of_the_server() {
     }
     let files = files(&priv_dir().unwrap());
     assert_eq!(["server.log", "table"].map(|name| files.iter().filter(|it| it.ends_with(name)).count()), [3, 0]);
+    let is_in_order = |file: &PathBuf| {
+        let timeline = std::fs::read_to_string(file).unwrap();
+        timeline.split_once(r#""kind":"failure""#).unwrap().0.contains("request: the reason")
+    };
+    assert_eq!(Vec::from_iter(files.iter().filter(|it| it.ends_with("timeline.jsonl")).map(is_in_order)), [true; 3]);
     assert!(is_kept);
 }
 
