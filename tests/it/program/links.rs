@@ -27,7 +27,9 @@ async fn links_lead_into_the_copy_here_and_behind_a_relay() -> peer::Result {
     let script = "cd data; for link; do readlink $link; done; echo new >absolute/rows; cat chain/rows file";
     let options = shell(script, links.map(|(link, ..)| link)).own_dir(true).files([&data, &other]);
     let relayed = Host::command(("env", [format!("XDG_CACHE_HOME={}", priv_dir()?.display())]));
-    for host in [Host::here(), relayed] {
+    // The portable back end refuses other hosts.
+    let relayed = option_env!("PEER_BUILD_PORTABLE").is_none().then_some(relayed);
+    for host in [Host::here()].into_iter().chain(relayed) {
         let output = peer::run(options.clone().on(host)).await?;
         assert_eq!(output, links.map(|(.., copied)| copied).join("\n") + "\nnew\nold");
     }
