@@ -55,6 +55,7 @@ mod line_wait;
 mod link;
 mod link_probe;
 mod location;
+mod nickname;
 mod own_files;
 mod pause;
 mod peer;

@@ -31,7 +31,9 @@ pub(super) fn add(outcome: &mut AttemptOutcome, histories: &[Arc<dyn Recording>]
         if let Some(Checked { verdict: Verdict::Invalid(why), violation: Some(violation), .. }) = checked {
             let is_failure = outcome.attempt.problem.as_ref().is_some_and(|problem| problem.message().contains(&why));
             outcome.attempt.evidence.iter_mut().for_each(|evidence| evidence.symptom.is_invalid_history |= is_failure);
-            outcome.attempt.bundle.violation = violation;
+            if is_failure || outcome.attempt.bundle.violation.rows.is_empty() {
+                outcome.attempt.bundle.violation = violation;
+            }
         }
         outcome.attempt.bundle.workloads.push((name, history.periods()));
     }

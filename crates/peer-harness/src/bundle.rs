@@ -4,6 +4,7 @@
 //! The path of a bundle is `<target>/peer-dumps/<run>/<executable>/<test>`.
 
 pub(crate) mod campaign;
+mod contents;
 pub(crate) mod cores;
 mod files;
 pub(crate) mod github;

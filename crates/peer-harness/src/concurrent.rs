@@ -1,5 +1,7 @@
 //! The tests that are running in this process, for whom a thread of a pool may be working.
 
+use std::time::Instant;
+
 use peer_base::util::mutex::Mutex;
 use peer_runtime::api::loan::Lifetime;
 use peer_runtime::scope::Scope;
@@ -7,6 +9,9 @@ use tokio::sync::watch;
 
 /// Each test with its scope. A thread of libtest has none.
 static TESTS: Mutex<Vec<(Option<Scope>, Lifetime)>> = Mutex::new(Vec::new());
+
+/// When the last test with a scope has ended, and when the last thread of libtest has.
+static ENDED: Mutex<[Option<Instant>; 2]> = Mutex::new([None; 2]);
 
 /// A guard that counts as a running test.
 pub(crate) struct Presence(watch::Sender<()>);
@@ -35,7 +40,9 @@ impl Presence {
 impl Drop for Presence {
     fn drop(&mut self) {
         let own = self.lifetime();
-        TESTS.lock().retain(|(_, test)| !test.same_channel(&own));
+        for (scope, _) in TESTS.lock().extract_if(.., |(_, test)| test.same_channel(&own)) {
+            ENDED.lock()[usize::from(scope.is_none())] = Some(Instant::now());
+        }
     }
 }
 
@@ -51,4 +58,11 @@ pub(crate) fn others(scope: &Scope, own: Option<&Lifetime>, has_libtest: bool) -
         None => has_libtest && !own.is_some_and(|own| own.same_channel(test)),
     };
     TESTS.lock().iter().filter(is_other).map(|(_, test)| test.clone()).collect()
+}
+
+/// Whether another test of this process has run beside a running test that began at `since`.
+pub(crate) fn has_company(since: Instant, has_libtest: bool) -> bool {
+    let running = TESTS.lock().iter().filter(|(scope, _)| has_libtest || scope.is_some()).count();
+    let [of_scope, of_thread] = *ENDED.lock();
+    running > 1 || of_scope.max(of_thread.filter(|_| has_libtest)) > Some(since)
 }

@@ -13,7 +13,9 @@ mod finished;
 mod incidents;
 mod node_panics;
 mod peers;
+mod readings;
 mod remote;
+mod standings;
 
 pub use attempt::AttemptOutcome;
 pub(crate) use errors::{Raised, claim_panic, not_booted, returned};

@@ -3,8 +3,9 @@
 //! Libtest runs each test on its own thread, and joins the thread before it prints the result. A test's scope is
 //! created when one of its threads first needs a scope. A thread-local destructor ends the scope.
 //!
-//! Libtest does not tell this library whether a test passed. A panic is therefore reported immediately, while libtest
-//! still captures the output. For any other failure, the peers' output goes into that capture as it arrives
+//! Libtest does not tell this library whether a test passed. A panic or a returned `Failure` is therefore
+//! reported immediately, while libtest still captures the output.
+//! For any other failure, the peers' output goes into that capture as it arrives
 //! (`report/forwarded.rs`). All other evidence waits for the exit of the process, and is kept if the run fails.
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a line says so. The
@@ -49,7 +50,9 @@ thread_local! {
 
 fn existing() -> Option<Scope> {
     match lineage::relation() {
-        Relation::Founder(founder) => Some(founder.test.get()?.as_ref()?.scope().clone()),
+        Relation::Founder(founder) => {
+            Some(founder.test.get()?.as_ref().inspect(|test| test.goes_on())?.scope().clone())
+        }
         Relation::Descendant(owner, _) => inherited(&owner),
         Relation::OfStatic | Relation::Unknown => None,
     }
@@ -173,6 +176,7 @@ pub(super) fn watch() {
         client::run_by(std::os::unix::process::parent_id());
         ending::arm();
         failure::observe(settle);
+        panic::after_printing(report::print_own_postponed);
         failure::read_when_printed(printed_failure);
     });
     // A thread that is panicking cannot change the panic hook.
@@ -222,8 +226,9 @@ fn panicked(record: &Record) -> bool {
     false
 }
 
-fn printed_failure(failure: &Failure) {
+/// Returns the report that follows the failure, if it is due now.
+fn printed_failure(failure: &Failure) -> Option<String> {
     // Count the failure only if it is printed as the test's result. The test may also log a failure that it has handled.
     let problem = || outcome::returned(BodyError::of_failure(failure));
-    with_test(|test, is_own| (is_own && thread::prints_result()).then(|| test.may_have_failed(problem())));
+    with_test(|test, is_own| (is_own && thread::prints_result()).then(|| test.may_have_failed(problem()))?)?
 }

@@ -20,9 +20,12 @@ pub(super) fn counterexample<C: Checker>(
 ) -> Vec<Span> {
     let mut notes = BTreeMap::<usize, Vec<&str>>::new();
     clues.iter().for_each(|(index, note)| notes.entry(*index).or_default().push(note));
+    let text = |index: &usize| C::describe(&operations[*index].input, operations[*index].output());
+    let wrong = notes.keys().find(|index| is_wrong(**index)).map(text).unwrap_or_default();
+    let difference = notes.keys().filter_map(|index| first_difference(&wrong, &text(index))).max();
     let noted = |(index, notes): (usize, Vec<&str>)| Span {
         note: notes.join("; "),
-        ..row::<C>(operations[index], is_wrong(index), offset)
+        ..row::<C>(operations[index], is_wrong(index), offset, difference)
     };
     notes.into_iter().map(noted).collect()
 }
@@ -32,7 +35,7 @@ pub(super) fn anomaly<C: Checker>(operations: &[&Op<C>], anomaly: Anomaly, offse
     let Anomaly { what, transactions, wrong, cycle, sentences } = anomaly;
     let labelled = |(at, index): (usize, &usize)| Span {
         label: Some(label(at)),
-        ..row::<C>(operations[*index], *index == wrong, offset)
+        ..row::<C>(operations[*index], *index == wrong, offset, None)
     };
     let mut rows: Vec<Span> = transactions.iter().enumerate().map(labelled).collect();
     let headline = format!("the history {what}");
@@ -51,7 +54,7 @@ pub(super) fn label(index: usize) -> String {
     format!("T{}", index + 1)
 }
 
-fn row<C: Checker>(operation: &Op<C>, is_wrong: bool, offset: Duration) -> Span {
+fn row<C: Checker>(operation: &Op<C>, is_wrong: bool, offset: Duration, difference: Option<usize>) -> Span {
     let kind = match operation.outcome {
         _ if is_wrong => SpanKind::Wrong,
         Outcome::Ok(_) => SpanKind::Ok,
@@ -65,7 +68,8 @@ fn row<C: Checker>(operation: &Op<C>, is_wrong: bool, offset: Duration) -> Span 
         end: operation.end + offset,
         client: operation.client,
         label: None,
-        text: if C::SPANS_KEYS { request } else { shortened(&request) } + &shortened(&problem(&operation.outcome)),
+        text: if C::SPANS_KEYS { request } else { shortened(&request, difference) }
+            + &shortened(&problem(&operation.outcome), None),
         note: String::new(),
     }
 }
@@ -84,13 +88,22 @@ fn problem<O>(outcome: &Outcome<O>) -> String {
     }
 }
 
-/// Removes the middle of a long text.
-fn shortened(text: &str) -> String {
-    let all: Vec<char> = text.chars().collect();
+/// The position of the first character in which two texts differ.
+fn first_difference(a: &str, b: &str) -> Option<usize> {
+    a.chars().zip(b.chars()).position(|(a, b)| a != b)
+}
+
+/// Removes the middle of a long text. If the character at `difference` is there, keeps the part around it instead of the
+/// end.
+fn shortened(text: &str, difference: Option<usize>) -> String {
+    let (all, head, rest) = (Vec::from_iter(text.chars()), LONGEST / 3, LONGEST * 2 / 3);
     if all.len() <= LONGEST {
         return text.to_owned();
     }
-    all[..LONGEST / 3].iter().chain(&['…']).chain(&all[all.len() - LONGEST * 2 / 3..]).collect()
+    let last = all.len() - rest;
+    let from = difference.filter(|at| *at >= head).map_or(last, |at| (at - rest / 4).clamp(head, last));
+    let gap = |has_gap: bool| has_gap.then_some(&'…');
+    all[..head].iter().chain(gap(from > head)).chain(&all[from..from + rest]).chain(gap(from < last)).collect()
 }
 
 /// Formats the start and end times of an operation in seconds, padded to line up in a table.

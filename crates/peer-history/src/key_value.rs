@@ -133,8 +133,12 @@ impl Store<'_> {
         let changes = || self.operations.iter().filter(|other| other.input != Get && other.begin <= get.end);
         let is_kept = || changes().all(|other| !matches!(other.input, Put(_)) || other.precedes(append));
         let is_unique = || changes().filter(|other| text(other).contains(text(append))).count() == 1;
+        let reads =
+            || self.operations.iter().filter(|other| other.input == Get && other.is_ok() && other.precedes(get));
+        let was_read = || reads().max_by_key(|read| read.begin).is_some_and(|read| text(read).contains(text(append)));
         match text(get).matches(text(append)).count() {
             0 if append.precedes(get) && is_kept() => Some("missing from the reply".to_owned()),
+            0 if was_read() && is_kept() => Some("was in the previous read".to_owned()),
             1 if append.has_failed() && is_unique() => Some("is in the reply".to_owned()),
             count @ 2.. if is_unique() => Some(format!("is in the reply {count} times")),
             _ => None,

@@ -9,6 +9,7 @@ pub mod leak;
 pub mod limits;
 pub mod line;
 pub mod place;
+pub mod process;
 pub mod replay;
 pub mod standing;
 pub mod timeline;

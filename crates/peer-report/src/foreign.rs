@@ -11,3 +11,4 @@ pub mod log_lines;
 pub mod logged_panic;
 pub mod places;
 pub mod printed_panic;
+pub mod titles;

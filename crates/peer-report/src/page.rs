@@ -18,7 +18,8 @@
 //! wrong reply.
 //!
 //! Of similar lines that a node repeats, the page shows the first and the last between two faults, unless the reader
-//! searches or switches that off. An ISO 8601 timestamp at the start of a line becomes a tooltip.
+//! searches or switches that off. An ISO 8601 timestamp at the start of a line becomes a tooltip, and so does a whole line
+//! of JSON or logfmt, of which the page shows the level, the message and the fields.
 
 mod campaign;
 mod html;
@@ -31,6 +32,7 @@ pub use html::{FILE, escaped};
 /// the order of their files.
 const SCRIPT: &str = concat!(
     include_str!("page/page.js"),
+    include_str!("page/files.js"),
     include_str!("page/timeline.js"),
     include_str!("page/bars.js"),
     include_str!("page/faults.js"),

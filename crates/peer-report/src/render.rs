@@ -1,6 +1,7 @@
 //! Renders reports as text.
 
 mod cause;
+mod digest;
 mod facts;
 pub(crate) mod findings;
 pub mod nodes;

@@ -3,6 +3,7 @@
 //! A report has the evidence and not the cause, so `Attempt::diagnosis` is a pure function.
 
 use std::collections::HashSet;
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -153,7 +154,7 @@ pub struct Nodes {
     pub own: Vec<Description>,
     /// The peers of the test's groups.
     pub of_groups: Vec<Description>,
-    /// The peers that other tests have started.
+    /// The peers that other tests, shared functions and shared hooks have started.
     pub shared: Vec<Description>,
 }
 
@@ -220,6 +221,21 @@ impl Attempt {
     /// Ranks the evidence.
     pub fn diagnosis(&self) -> Diagnosis {
         self.evidence.as_ref().map(ranking::rank).unwrap_or_default()
+    }
+
+    /// Gives each of the nodes its label.
+    pub fn label_nodes(&mut self) {
+        self.labels.complete(&Vec::from_iter(self.nodes.all().map(|(node, _)| (&node.id, &*node.nickname))));
+        let Nodes { own, of_groups, shared } = &mut self.nodes;
+        for node in own.iter_mut().chain(of_groups).chain(shared) {
+            node.id.label = self.labels.of(&node.id.name).map(Into::into);
+        }
+    }
+
+    /// If the attempt failed with an invalid history, the time from the last good replies to the wrong one.
+    pub(crate) fn period_of_violation(&self) -> Option<RangeInclusive<Duration>> {
+        self.evidence.as_ref().filter(|evidence| evidence.symptom.is_invalid_history)?;
+        self.bundle.violation.period()
     }
 
     /// Whether the evidence proves that something was wrong on a node, regardless of what the test did.

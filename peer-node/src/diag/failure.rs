@@ -44,10 +44,12 @@ static OBSERVER: OnceLock<fn()> = OnceLock::new();
 
 /// A callback that receives each failure that is formatted with `Debug`. libtest formats the error that a test returns
 /// in this way.
-static READER: OnceLock<fn(&Failure)> = OnceLock::new();
+static READER: OnceLock<fn(&Failure) -> Option<String>> = OnceLock::new();
 
 /// Sets the callback that receives each failure that is formatted with `Debug`. Only the first call has an effect.
-pub fn read_when_printed(reader: fn(&Failure)) {
+///
+/// The text that `reader` returns is printed after the failure.
+pub fn read_when_printed(reader: fn(&Failure) -> Option<String>) {
     let _ = READER.set(reader);
 }
 
@@ -120,7 +122,7 @@ impl fmt::Display for Failure {
 
 impl fmt::Debug for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        READER.get().into_iter().for_each(|reader| reader(self));
-        write!(f, "{self}\n  at {}", self.location)
+        let report = READER.get().and_then(|reader| reader(self));
+        write!(f, "{self}\n  at {}{}", self.location, report.unwrap_or_default())
     }
 }

@@ -15,7 +15,10 @@ pub use aborting::{ABORTING, IN_CLEANUP};
 pub use frames::Frames;
 pub(crate) use hook::finish_printing;
 pub use hook::last;
-pub use hook::{BACKTRACE_OF, PanicOutput, Record, backtrace, have_happened, is_caught, record_panics, when_and_where};
+pub use hook::{
+    BACKTRACE_OF, PanicOutput, Record, after_printing, backtrace, have_happened, is_caught, record_panics,
+    when_and_where,
+};
 pub use list::{LIST, Listed};
 pub use payload::{Skip, message, quietly};
 pub use remote::RemotePanic;

@@ -1,7 +1,8 @@
 //! Fuzzes the parsers of other programs' output: log lines, and the final output of a process.
 
 use peer_base::diag::reason::Reason;
-use peer_report::foreign::log_lines::{Level, Logged, pattern, without_time};
+use peer_report::foreign::log_lines::{Level, Logged, begins_record, pattern, structured, without_time};
+use peer_report::foreign::titles;
 use peer_report::foreign::{backtraces, log_groups};
 
 use crate::diag::foreign::last_words::LastWords;
@@ -18,6 +19,7 @@ pub fn logs(input: &[u8]) -> bool {
     assert!(backtraces::cut(&text).lines().count() <= lines.len());
     let has_message = |line: &&&str| {
         assert!(line.ends_with(without_time(line)));
+        std::hint::black_box((structured(line), begins_record(line), titles::state(line)));
         let Logged { level: Level::Error | Level::Warning, message, .. } = Logged::of(line) else { return false };
         assert!(!message.is_empty(), "{line:?}");
         assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));

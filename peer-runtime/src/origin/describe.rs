@@ -129,6 +129,7 @@ pub(super) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
     let (crash_details, crash_frames) = peer.crash_site.details();
     Description {
         id: peer.identity.id(),
+        nickname: peer.identity.nickname(),
         node: peer.identity.node(),
         process: format!("os pid {}{host}", peer.identity.os_pid()),
         state: format!("{state}{more}"),

@@ -11,7 +11,7 @@ use super::incarnation::Incarnation;
 use crate::api::options::EnvValue;
 use crate::diag::state::PeerState;
 use crate::process::host::HostLease;
-use crate::util::cargo;
+use crate::util::{cargo, files};
 
 pub struct Footprint {
     pub name: String,
@@ -32,6 +32,8 @@ pub struct Footprint {
     pub directory: PathBuf,
     /// The peer's arguments and environment values, interpreted as paths.
     pub named: Vec<PathBuf>,
+    /// The option `files`.
+    files: Vec<PathBuf>,
 }
 
 impl Footprint {
@@ -60,7 +62,14 @@ impl Footprint {
             since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,
             program: peer.identity.command_line.first().map(PathBuf::from).unwrap_or_default(),
             named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),
+            files: peer.identity.options.files.clone(),
             directory,
         }
+    }
+
+    /// The files that the option `files` has copied into the peer's directory, each with its original.
+    pub fn copies(&self) -> impl Iterator<Item = (PathBuf, PathBuf)> {
+        let all = files::list(&self.files).into_iter().flat_map(|listing| listing.files);
+        all.map(|file| (self.directory.join(file.to), file.from))
     }
 }

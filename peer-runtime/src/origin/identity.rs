@@ -11,6 +11,7 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::HALT;
 
 use super::kind::PeerKind;
+use super::nickname;
 use crate::api::options::{Shutdown, StartOptions};
 use crate::process::host::HostLease;
 
@@ -50,6 +51,10 @@ impl Identity {
 
     pub(crate) fn id(&self) -> NodeId {
         NodeId { name: Arc::clone(&self.name), label: self.label.clone() }
+    }
+
+    pub(crate) fn nickname(&self) -> String {
+        nickname::of(&self.name, &self.options)
     }
 
     pub(crate) fn node(&self) -> String {

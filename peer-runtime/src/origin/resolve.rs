@@ -10,7 +10,7 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use super::handle::{Adopter, LaunchSpec};
 use super::kind::PeerKind;
 use super::location::Location;
-use super::{changed_options, erlang, own_files, release, surroundings};
+use super::{changed_options, erlang, nickname, own_files, release, surroundings};
 use crate::api::options::StartOptions;
 use crate::api::owner::PeerEvent;
 use crate::faults::table;
@@ -35,8 +35,9 @@ pub(super) async fn first(
     // Another peer that is started with a clone of these options must not inherit these two.
     (given.label, given.loan) = (None, None);
     let id = owner.names().of(&name, location.as_ref(), options.label.take());
-    if let Some(label) = &id.label {
-        owner.event(&id.name, PeerEvent::Labelled(label));
+    let program = || nickname::program(&options).filter(|_| name::chosen_part(&name).is_none()).map(Arc::from);
+    if let Some(label) = id.label.clone().or_else(program) {
+        owner.event(&id.name, PeerEvent::Labelled(&label));
     }
     if options.account.is_some() {
         // The directory must not move while another peer runs in it.

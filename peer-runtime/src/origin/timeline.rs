@@ -20,6 +20,8 @@ pub(super) struct History {
     newest: Mutex<VecDeque<Done>>,
     /// The lifetimes of the peer's earlier processes that crashed.
     crashed: Mutex<Vec<Range<Instant>>>,
+    /// When the first process of the peer became ready.
+    pub(super) first_ready: Mutex<Option<Instant>>,
     /// When the test asked the peer to stop.
     pub(super) stops: Mutex<Vec<Instant>>,
     /// Whether the peer has received a cast, which is a call without a reply. If so, the peer may be running a function
@@ -45,6 +47,9 @@ impl History {
         if matches!(kind, ActivityKind::Cast) {
             self.has_cast.store(true, Ordering::Relaxed);
         }
+        if kind == ActivityKind::Boot {
+            self.first_ready.lock().get_or_insert_with(Instant::now);
+        }
         let mut all = self.newest.lock();
         if all.len() == KEPT {
             all.pop_front();
@@ -63,6 +68,9 @@ impl History {
     /// that process ran.
     pub(super) fn inherit(&self, old: &Self, life: Range<Instant>, has_crashed: bool) {
         *self.crashed.lock() = old.crashed.lock().iter().cloned().chain(has_crashed.then_some(life)).collect();
+        if let Some(at) = *old.first_ready.lock() {
+            *self.first_ready.lock() = Some(at);
+        }
         let stops = old.stops.lock().clone();
         self.stops.lock().splice(0..0, stops[stops.len().saturating_sub(KEPT)..].iter().copied());
         let mut old = old.all();

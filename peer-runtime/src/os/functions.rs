@@ -60,4 +60,24 @@ mod tests {
         drop(Guard(&mut is_in_drop));
         assert!(is_in_drop && !super::name_contains(&super::callers(), DROPS));
     }
+
+    struct Apart<'a>(&'a mut bool);
+
+    mod elsewhere {
+        use super::super::{callers, name_contains};
+
+        impl Drop for super::Apart<'_> {
+            #[inline(never)]
+            fn drop(&mut self) {
+                *self.0 = name_contains(&callers(), peer_base::diag::libraries::language::DROPS);
+            }
+        }
+    }
+
+    #[test]
+    fn the_callers_show_a_drop_in_another_module_than_its_type() {
+        let mut is_in_drop = false;
+        drop(Apart(&mut is_in_drop));
+        assert!(is_in_drop);
+    }
 }

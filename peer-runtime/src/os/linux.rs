@@ -11,6 +11,7 @@ mod ports;
 mod short_path;
 #[cfg(feature = "erlang")]
 mod tcp_owner;
+mod titles;
 mod turns;
 
 pub(crate) use files::OPEN_TO_ENTER;
@@ -30,3 +31,4 @@ pub(crate) use ports::{ephemeral_ports, is_listed_for_udp, reserved_ports};
 pub(crate) use short_path::ShortPath;
 #[cfg(feature = "erlang")]
 pub(crate) use tcp_owner::is_connected_to;
+pub use titles::read_processes;

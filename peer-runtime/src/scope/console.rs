@@ -46,6 +46,8 @@ struct ConsoleState {
     /// The label of each node that has one.
     labels: HashMap<String, Arc<str>>,
     log: BoundedLog<Line>,
+    /// Whether lines only go into the log, although the console is live.
+    is_muted: bool,
 }
 
 impl Console {
@@ -57,7 +59,7 @@ impl Console {
     /// bytes in its log.
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
         let (partial, labels) = Default::default();
-        let state = ConsoleState { partial, labels, log: BoundedLog::new(kept) };
+        let state = ConsoleState { partial, labels, log: BoundedLog::new(kept), is_muted: false };
         Self { since: Instant::now(), state: Mutex::new(state), sink: Sink::Log, longest }
     }
 
@@ -117,6 +119,10 @@ impl Console {
         }
     }
 
+    pub(super) fn mute(&self, is_muted: bool) {
+        self.state.lock().is_muted = is_muted;
+    }
+
     pub(super) fn is_live(&self) -> bool {
         matches!(self.sink, Sink::Show(_))
     }
@@ -137,9 +143,9 @@ impl Console {
             }
             Sink::Show(_) | Sink::Log => {
                 let text = String::from_utf8_lossy(line).into_owned();
-                let line =
-                    Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown: self.is_live(), kind };
-                if let Sink::Show(show) = &self.sink {
+                let is_shown = self.is_live() && !state.is_muted;
+                let line = Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown, kind };
+                if is_shown && let Sink::Show(show) = &self.sink {
                     show(state.labels.get(node).cloned(), format!("{node} | {}", line.text));
                 }
                 let bytes = line.bytes() + OVERHEAD;

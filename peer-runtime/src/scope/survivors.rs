@@ -95,12 +95,18 @@ impl Scope {
     }
 
     /// Returns the survivors of other tests that this test may depend on, each with its scope. A peer whose own test is
-    /// still running may be private to that test, so it is included only if it has gone down by itself.
+    /// still running may be private to that test, so it is left out if this test has started the same program
+    /// itself, unless it has gone down by itself.
     fn shared(&self) -> Vec<(Self, Process)> {
         let mut shared = Vec::new();
+        let has_own = |other: &Process| {
+            let mut own = self.and_outer().flat_map(|scope| scope.0.peers.processes());
+            own.any(|own| own.current.identity.nickname() == other.current.identity.nickname())
+        };
         for other in scopes_of_survivors().iter().filter(|other| self.and_outer().all(|own| own.id() != other.id())) {
             let counts = |peer: &Process| match other.has_ended() {
                 true => peer.matters(),
+                false if !peer.current.life.is_down() => !has_own(peer),
                 false => peer.exit().is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
             };
             shared.extend(other.survivors().into_iter().filter(counts).map(|peer| (other.clone(), peer)));

@@ -1,5 +1,6 @@
 //! Plain data that describes the possible reasons why a test's nodes do not answer. The harness ranks these reasons.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -81,6 +82,8 @@ pub struct Request {
     /// How long the request was observed to be unanswered. `None` if the request was detected only on the server's side
     /// of the connection.
     pub waited: Option<Duration>,
+    /// Whether the answer is known to have arrived after that time.
+    pub is_answered: bool,
     /// The wait chain that holds up the answer.
     pub chain: Chain,
     /// `None` if the chain still exists. Otherwise the chain was found only in earlier snapshots of the nodes' heaps,
@@ -114,11 +117,26 @@ pub enum End {
     /// The last party waits on a connection to the given node. No user code that owns the connection was found on that
     /// node.
     Unseen(NodeId),
+    /// The last party waits on a connection whose other end is in no inspected process. These are its local and its
+    /// remote address.
+    Socket([SocketAddr; 2]),
+    /// The last party waits on a connection to a child process of a node.
+    Child(Child),
     /// The last party waits for a semaphore, and no thread or task was found to hold a permit.
     NoPermit,
     /// The last party waits for a lock whose holder was not found. These threads, in no particular order, have the
     /// lock's address on their stacks.
     AnyOf(Vec<Party>),
+}
+
+/// A child process of a node that serves a connection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Child {
+    pub node: NodeId,
+    /// What the title of the process says.
+    pub title: String,
+    /// The different titles of the node's other processes that work for the test.
+    pub others: Vec<String>,
 }
 
 /// A thread or a task in a chain or a cycle.
@@ -132,6 +150,8 @@ pub struct Party {
     pub trace: Trace,
     /// What the party was observed to do.
     pub state: Activity,
+    /// For a thread that spins, how long it was seen to compute without a wait.
+    pub computed: Option<Duration>,
     /// How the previous party in the chain depends on this party.
     pub link: Option<Link>,
 }

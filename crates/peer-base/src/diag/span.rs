@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The evidence that a history is invalid.
@@ -12,6 +13,18 @@ pub struct Violation {
     pub rows: Vec<Span>,
     /// The dependencies between the transactions of `rows`, if they form a cycle.
     pub cycle: Vec<Dependency>,
+}
+
+impl Violation {
+    /// The time in which the system went wrong: from the last two good replies before the wrong one, until that one. Two
+    /// are needed, because a successful write does not show that the state was still right.
+    pub fn period(&self) -> Option<RangeInclusive<Duration>> {
+        let wrong = self.rows.iter().find(|row| row.kind == SpanKind::Wrong)?;
+        let mut good =
+            Vec::from_iter(self.rows.iter().filter(|row| row.kind == SpanKind::Ok && row.begin <= wrong.begin));
+        good.sort_by_key(|row| std::cmp::Reverse(row.end));
+        Some(good.iter().take(2).map(|row| row.begin).min().unwrap_or_default()..=wrong.end)
+    }
 }
 
 /// One edge of a cycle of transactions. `from` and `to` are labels of rows.

@@ -16,6 +16,14 @@ const LONGEST_DERIVED: usize = 64;
 /// 100,000 and a process id, each after a hyphen.
 const UNIQUE: usize = "-99999-4194304".len();
 
+/// The prefixes of the names that this process has generated.
+static PREFIXES: LazyLock<Mutex<HashMap<String, Prefix>>> = LazyLock::new(Mutex::default);
+
+struct Prefix {
+    names: u64,
+    is_chosen: bool,
+}
+
 /// Returns a node name that is unique on this machine, in the form `prefix-N-ospid`. `N` counts the names with this
 /// prefix, and `ospid` is the id of this process. The default prefix is `peer`.
 ///
@@ -27,7 +35,17 @@ const UNIQUE: usize = "-99999-4194304".len();
 /// assert!(peer::random_name(None).starts_with("peer-"));
 /// ```
 pub fn random_name<'a>(prefix: impl Into<Option<&'a str>>) -> String {
-    numbered(prefix.into().unwrap_or("peer"))
+    prefix.into().map_or_else(|| numbered("peer", false), |prefix| numbered(prefix, true))
+}
+
+/// Returns the part of a node name that the user has chosen: the whole name, or the prefix of a [`random_name`]. A name
+/// that was derived from a test has no such part.
+pub fn chosen_part(name: &str) -> Option<&str> {
+    let unique = name.strip_suffix(&format!("-{}", std::process::id())).and_then(|rest| rest.rsplit_once('-'));
+    match unique.and_then(|(prefix, _)| Some((prefix, PREFIXES.lock().get(prefix)?.is_chosen))) {
+        Some((prefix, is_chosen)) => is_chosen.then_some(prefix),
+        None => Some(name),
+    }
 }
 
 /// Returns the name of a program, without the hash that Cargo appends to the names of test executables.
@@ -42,12 +60,11 @@ pub fn of_program(path: &Path) -> String {
 
 /// Appends a counter and the process id to `prefix`. The counter is the number of names that this process has made with
 /// this prefix.
-fn numbered(prefix: &str) -> String {
-    static NUMBERS: LazyLock<Mutex<HashMap<String, u64>>> = LazyLock::new(Mutex::default);
-    let mut numbers = NUMBERS.lock();
-    let number = numbers.entry(prefix.to_owned()).or_default();
-    *number += 1;
-    format!("{prefix}-{number}-{}", std::process::id())
+fn numbered(prefix: &str, is_chosen: bool) -> String {
+    let mut prefixes = PREFIXES.lock();
+    let known = prefixes.entry(prefix.to_owned()).or_insert(Prefix { names: 0, is_chosen });
+    known.names += 1;
+    format!("{prefix}-{}-{}", known.names, std::process::id())
 }
 
 /// Derives a peer name from a function, as Erlang's Common Test does. The name consists of the module, the function, a
@@ -61,7 +78,7 @@ pub fn from_function(path: &str) -> String {
         .filter(|part| !part.is_empty() && *part != "_" && !part.starts_with('{'))
         .map(|part| part.chars().filter(|c| is_of_word(*c)).collect())
         .collect();
-    numbered(truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE))
+    numbered(truncate::start(&parts.join("-"), LONGEST_DERIVED - UNIQUE), false)
 }
 
 /// Whether this character is kept in a name that is derived from a function. Letters of all scripts are kept.
@@ -220,5 +237,11 @@ mod tests {
             let socket = socket_name(&name);
             assert!(socket.len() <= 107);
         }
+    }
+
+    #[test]
+    fn only_a_given_name_or_prefix_is_chosen() {
+        let names = ["db-1".to_owned(), random_name("my-db"), random_name(None), from_function("suite::chosen")];
+        assert_eq!(names.each_ref().map(|it| chosen_part(it)), [Some("db-1"), Some("my-db"), None, None]);
     }
 }

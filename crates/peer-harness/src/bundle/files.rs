@@ -12,7 +12,7 @@ use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ use peer_runtime::os;
 use peer_runtime::resources::{is_moved_dir, planted};
 use peer_runtime::util::files::{FetchedFile, is_log};
 
-use super::{cores, run};
+use super::{contents, cores, run};
 
 /// How long a failed attempt may copy files into its bundle.
 const COPY_FILES: Duration = Duration::from_secs(2);
@@ -59,8 +59,6 @@ const SECRETS: [&str; 12] = [
 /// The maximum number of files to copy, and the maximum number of directory entries to list.
 const COPIED: usize = 1_000;
 const LISTED: usize = 10_000;
-/// A file counts as text if its first `HEAD` bytes contain no NUL byte.
-const HEAD: u64 = 16 << 10;
 
 /// The files that were collected for a failed attempt. The copies stay in a hidden subdirectory of the run directory
 /// until the bundle is written.
@@ -121,9 +119,26 @@ impl Files {
                 },
             }
         }
-        files.copy_all(found);
-        sort::by_key(&mut files.entries, |entry| entry.source.clone());
+        files.leave_out_unchanged(&mut found, nodes);
+        let data = files.copy_all(found);
+        sort::by_key(&mut files.entries, |entry| (data.contains(&entry.source), entry.source.clone()));
         files
+    }
+
+    /// Leaves out the files that are still as the option `files` has copied them.
+    fn leave_out_unchanged(&mut self, found: &mut Vec<Found>, nodes: &[Footprint]) {
+        let copies = nodes.iter().filter(|node| node.far.is_none()).flat_map(Footprint::copies);
+        let originals: HashMap<_, _> =
+            copies.filter_map(|(copy, original)| Some((identity(&copy.metadata().ok()?), original))).collect();
+        let deadline = Deadline::after(COPY_FILES);
+        let is_unchanged = |file: &mut Found| {
+            let is_compared = file.metadata.len() <= FILE_BYTES && !deadline.left().is_zero();
+            let original = originals.get(&identity(&file.metadata)).filter(|_| is_compared);
+            original.is_some_and(|original| contents::are_equal(original, &file.readable).unwrap_or(false))
+        };
+        for file in found.extract_if(.., is_unchanged) {
+            self.leave_out(file.source, file.metadata.len(), "unchanged since the option `files` copied it");
+        }
     }
 
     /// Downloads the directory of a node that runs on another host.
@@ -190,18 +205,21 @@ impl Files {
         found
     }
 
-    /// Copies logs first, and small files before large ones. Large logs get equal shares of the byte budget.
-    fn copy_all(&mut self, mut found: Vec<Found>) {
+    /// Copies logs first and data files last, and small files before large ones. Large logs get equal shares of the byte
+    /// budget. Returns the data files.
+    fn copy_all(&mut self, mut found: Vec<Found>) -> HashSet<PathBuf> {
         if found.is_empty() {
-            return;
+            return HashSet::new();
         }
         for file in take_excess(&mut found) {
             self.leave_out(file.source, file.metadata.len(), format!("a bundle has at most {COPIED} files"));
         }
-        found.sort_by_cached_key(|file| (!is_log(&file.source), file.metadata.len()));
-        let logs = found.iter().filter(|file| is_log(&file.source)).count();
+        let data: HashSet<_> =
+            found.iter().filter(|it| contents::is_data(&it.readable)).map(|it| it.source.clone()).collect();
+        found.sort_by_cached_key(|file| (data.contains(&file.source), !is_log(&file.source), file.metadata.len()));
+        let logs = found.iter().filter(|file| is_log(&file.source) && !data.contains(&file.source)).count();
         // If the run directory cannot be created, there will be no bundle. The report shows that error.
-        let Ok(run) = run::create() else { return };
+        let Ok(run) = run::create() else { return data };
         let budget = budget(&run);
         let (deadline, mut room) = (Deadline::after(COPY_FILES), budget);
         for (number, file) in found.into_iter().enumerate() {
@@ -225,17 +243,14 @@ impl Files {
         // Ignore write errors: their only effect is that later bundles get a larger budget.
         let ledger = File::options().append(true).create(true).open(run.join(LEDGER));
         let _ = ledger.and_then(|mut ledger| ledger.write_all(format!("{}\n", budget - room).as_bytes()));
+        data
     }
 
     /// Copies at most `limit` bytes of the file. Returns a note if the copy is truncated.
     fn copy_one(&mut self, file: &Found, limit: u64) -> io::Result<Option<String>> {
         planted::check(&file.readable)?;
-        let mut from = File::options()
-            .read(true)
-            .custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed())
-            .open(&file.readable)?;
-        let (mut head, bytes) = (Vec::new(), file.metadata.len());
-        (&from).take(HEAD).read_to_end(&mut head)?;
+        let mut from = contents::open(&file.readable)?;
+        let (head, bytes) = (contents::piece(&from)?, file.metadata.len());
         if cores::is_core(&head) {
             self.cores.push(file.source.clone());
             return Err(io::Error::other(format!("this is a core file; set {}=1 to copy it to `cores`", cores::COPY)));

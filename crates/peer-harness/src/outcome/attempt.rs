@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::sort;
 use peer_report::cause::first_cause::FirstCause;
-use peer_report::cause::node_facts::{NodeFacts, Scene};
+use peer_report::cause::node_facts::Scene;
+use peer_report::facts::labels::Labels;
 use peer_report::facts::replay::Replay;
-use peer_report::facts::standing::Standing;
 use peer_report::problem::Problem;
-use peer_report::report::Attempt;
+use peer_report::report::{Attempt, Nodes};
 use peer_runtime::faults::session::NetworkReport;
 use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{self, Attachment, Scope};
@@ -18,6 +18,7 @@ use peer_runtime::scope::{self, Attachment, Scope};
 use super::bundle_facts;
 use super::collect::Failure;
 use super::peers::Peers;
+use super::standings;
 #[cfg(feature = "harness")]
 use crate::bundle;
 use crate::rerun;
@@ -73,7 +74,7 @@ impl AttemptOutcome {
             let nodes: Vec<_> = peers.map(|peer| peer.footprint()).collect();
             let groups = scope.outer().iter().filter_map(Scope::directory);
             self.contents.files =
-                Some(bundle::Files::copy(scope.directory(), groups, scope.shared_directories(), &nodes));
+                Some(bundle::Files::copy(scope.directory(), groups, scope.shared_servers().directories, &nodes));
         }
     }
 
@@ -126,23 +127,17 @@ impl AttemptOutcome {
     }
 
     /// Adds the facts about the nodes to the evidence. Call it when the attempt has the output of all peers.
-    pub(crate) fn add_facts(&mut self) {
+    pub(crate) fn add_facts(&mut self, scope: &Scope) {
         let (until, Self { attempt: Attempt { evidence, problem, output, nodes, .. }, peers, .. }) =
             (self.seen_at(), self);
-        let (Some(evidence), Some(since), Some(until)) = (evidence, peers.since, until) else { return };
-        let own = peers
-            .all()
-            .map(|peer| Standing { limits: peers.readings.get(peer.name()).cloned(), ..peer.standing(since) });
-        // The test may not use the peers of other tests, so their absence says nothing.
-        let shared = peers.shared.iter().map(|peer| Standing { absence: None, ..peer.standing(since) });
-        let nodes: Vec<_> =
-            own.chain(shared).chain(nodes.all().map(|(node, _)| Standing::of(node.id.clone()))).collect();
+        let (Some(evidence), Some(_), Some(until)) = (evidence, peers.since, until) else { return };
+        let (nodes, claims) = (standings::of(scope, peers, nodes), &scope.shared_servers().claims);
         for request in &mut evidence.hang.requests {
             let mut ports = nodes.iter().filter(|node| node.id == request.node).flat_map(|node| &node.ports);
             request.port_name = ports.find(|port| port.number == request.port).and_then(|port| port.name.clone());
         }
         let message = problem.as_ref().map_or("", Problem::message);
-        evidence.facts = NodeFacts::of(Scene { nodes: &nodes, output, bands: &peers.bands, message, until });
+        evidence.add_facts(Scene { nodes: &nodes, output, bands: &peers.bands, claims, message, until });
     }
 
     /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time is too late, because
@@ -157,6 +152,21 @@ impl AttemptOutcome {
         self.attempt.comments.extend(self.peers.all().filter_map(|peer| peer.tracing_remark()));
     }
 
+    /// The labels that the report of this attempt will have.
+    pub(crate) fn labels(&self) -> Labels {
+        let mut attempt = Attempt { labels: self.attempt.labels.clone(), nodes: self.nodes(), ..Attempt::default() };
+        attempt.label_nodes();
+        attempt.labels
+    }
+
+    /// Describes the peers of this process, followed by those of shared fixtures.
+    fn nodes(&self) -> Nodes {
+        let (mut nodes, hosted) = (self.peers.described(), self.attempt.nodes.clone());
+        nodes.own.extend(hosted.own);
+        nodes.shared.extend(hosted.shared);
+        nodes
+    }
+
     /// Describes the peers for a test in another process.
     pub(crate) fn into_attempt(self) -> Attempt {
         self.finish(false).0
@@ -168,13 +178,11 @@ impl AttemptOutcome {
         let earliest = self.seen_at();
         self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
-        let remote = std::mem::replace(&mut self.attempt.nodes, self.peers.described());
+        self.attempt.nodes = self.nodes();
         #[cfg(feature = "harness")]
         if has_failed && bundle::is_wanted() {
             bundle_facts::add(&mut self.attempt, &self.peers, self.contents.files.as_ref(), &self.contents.attachments);
         }
-        self.attempt.nodes.own.extend(remote.own);
-        self.attempt.nodes.of_groups.extend(remote.of_groups);
         (Attempt { barriers: self.peers.barriers, bands: self.peers.bands, ..self.attempt }, self.contents)
     }
 }

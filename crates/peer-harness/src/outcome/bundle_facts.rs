@@ -41,7 +41,7 @@ pub(super) fn add(attempt: &mut Attempt, peers: &Peers, files: Option<&Files>, a
     for (node, peer) in nodes.own.iter_mut().chain(&mut nodes.of_groups).chain(&mut nodes.shared).zip(peers.listed()) {
         let footprint = peer.footprint();
         (node.activities, node.is_foreign) = (peer.activities(since), !footprint.is_of_workspace);
-        node.limits = peers.readings.get(peer.name()).cloned();
+        node.limits = peers.readings.limits.get(peer.name()).cloned();
         facts.cores.extend(bundle::cores::find(&footprint, seen));
     }
 }

@@ -35,7 +35,8 @@ impl Finished {
     pub(crate) fn new(name: &str, subject: Subject, verdict: TestVerdict, mut outcomes: Vec<AttemptOutcome>) -> Self {
         let last = outcomes.pop();
         let rerun = last.as_ref().filter(|_| verdict.fails()).and_then(|last| Some((rerun_as(subject)?, last.seed)));
-        let (last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
+        let (mut last, contents) = last.map(|last| last.finish(verdict.fails())).unzip();
+        last.iter_mut().for_each(Attempt::label_nodes);
         let attempts: Vec<_> = outcomes.into_iter().map(|earlier| earlier.attempt).chain(last).collect();
         let unit = match subject {
             Subject::Test(test) => Unit::Test(declaration(test, verdict.is_ok())),

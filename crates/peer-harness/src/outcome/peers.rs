@@ -8,19 +8,17 @@ use peer_base::util::timeouts::{Deadline, QUESTIONS};
 use peer_inspect::{Functions, Stacks, Watch};
 use peer_node::protocol::registry;
 use peer_report::cause::evidence::MissedBarrier;
-use peer_report::cause::node_facts::Readings;
 use peer_report::facts::description::Description;
-use peer_report::facts::limits::Limits;
 use peer_report::facts::place::{Place, RunningFunction};
 use peer_report::facts::timeline::BandSpan;
 use peer_report::foreign::client_errors::mentions_timeout;
 use peer_report::problem::Problem;
 use peer_report::report::Nodes;
 use peer_runtime::origin::Snapshot;
-use peer_runtime::os;
 use peer_runtime::scope::{self, Dropping, Scope, View};
 
 use super::node_panics::NodePanics;
+use super::readings::Readings;
 
 /// If a test fails within this time after `eventually` returned an error, the failure is attributed to that error.
 pub(super) const AT_ONCE: Duration = Duration::from_millis(250);
@@ -42,7 +40,7 @@ pub(crate) struct Peers {
     /// The stacks of the peers that were still running, if the test failed.
     pub(crate) stacks: Stacks,
     pub(crate) panics: NodePanics,
-    /// The resource usage and the limits of the peers, if the test failed.
+    /// The limits and the processes of the peers, if the test failed.
     pub(crate) readings: Readings,
     /// The source location at which the test itself was waiting when it timed out.
     pub(crate) place: Option<Place>,
@@ -110,7 +108,7 @@ impl Peers {
     }
 
     fn inspected(scope: &Scope, Moment { failed_at, with_awaits, is_interrupted, may_be_late }: Moment) -> Self {
-        let readings = Self::of(scope).read_limits();
+        let readings = Readings::of(scope);
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, with_awaits, deadline);
         let left = deadline.left();
@@ -191,16 +189,6 @@ impl Peers {
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Snapshot> + Clone {
         self.own.iter().chain(&self.of_groups)
-    }
-
-    /// Reads the limits of the peers that still run. Call it before anything stops them.
-    fn read_limits(&self) -> Readings {
-        let (peers, pids): (Vec<_>, Vec<_>) = self.all().filter_map(|it| Some((it, it.local_pid()?))).unzip();
-        let with_ports = |((peer, pid), limits): ((&Snapshot, &u32), Limits)| {
-            let open_ports = if peer.ports().is_empty() { None } else { os::read_open_ports(*pid) };
-            (peer.name().to_owned(), Limits { open_ports, ..limits })
-        };
-        peers.into_iter().zip(&pids).zip(os::read_limits(&pids)).map(with_ports).collect()
     }
 
     /// Returns the registered remote functions and the calls in flight, which are needed to interpret the stacks.

@@ -114,7 +114,7 @@ impl Remote {
             sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
             evidence.hang.extend(self.hang);
         }
-        attempt.nodes.of_groups.extend(self.nodes);
+        attempt.nodes.shared.extend(self.nodes);
         attempt.output.extend(self.output);
         sort::by_key(&mut attempt.output, |line| line.at);
         attempt.invalid_histories.extend(self.invalid_histories);

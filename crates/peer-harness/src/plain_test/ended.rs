@@ -12,6 +12,7 @@ use crate::event::Note;
 use crate::outcome::{AttemptOutcome, Remote};
 use crate::report::{self, PlainReport};
 use crate::run::shared::uses;
+use crate::runner;
 
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.
@@ -128,6 +129,7 @@ pub(crate) fn any_has_crash() -> bool {
 /// Prints the reports that have not been printed yet, and removes the tests' directories if the run `has_passed`.
 /// A run fails if libtest has failed a test, which is `has_failed_test`, or because of a crash.
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
+    report::print_all_postponed();
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
     let mut outputs = std::mem::take(&mut WAITING.lock().outputs);
@@ -167,6 +169,9 @@ impl Ended {
             self.report(has_failed);
         } else {
             self.reports.iter().for_each(PlainReport::withdraw);
+            if runner::is_nextest() {
+                report::print_muted(&scope.output(&[], false));
+            }
         }
         run_cleanups(&scope, !has_report);
         let cleared = scope.clear(has_passed);

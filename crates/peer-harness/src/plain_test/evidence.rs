@@ -46,7 +46,7 @@ pub(super) fn diagnosed(scope: &Scope, mut outcome: AttemptOutcome) -> AttemptOu
         uses::add_evidence(scope, &mut outcome.attempt, at);
     }
     outcome.add_shared_output(scope);
-    outcome.add_facts();
+    outcome.add_facts(scope);
     outcome.attempt.comments.splice(0..0, scope.comments());
     nemesis::add_evidence(&mut outcome, scope);
     outcome

@@ -1,6 +1,7 @@
 //! One plain test, from its first use of this crate until its thread ends.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
@@ -8,6 +9,7 @@ use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
 use peer_runtime::api::verdict::Context;
+use peer_runtime::os::functions::has_symbols;
 use peer_runtime::scope::{Occasion, Scope};
 
 use super::ended::{self, Ended};
@@ -19,7 +21,7 @@ use crate::report::{Forwarded, Libtest, PlainReport};
 use crate::run::shared::uses;
 use crate::run::shared::wire::Checked;
 use crate::selection::Selection;
-use crate::{ending, outcome, report};
+use crate::{ending, outcome, report, runner};
 
 /// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
 /// test that catches its panics may panic any number of times.
@@ -29,6 +31,8 @@ pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
     state: Mutex<State>,
+    /// Whether the peers' output is muted because of a panic, so that its report stays the last output of the test.
+    is_unwinding: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
     /// that serve the peers.
     pid: u32,
@@ -70,7 +74,7 @@ impl PlainTest {
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
         let state = State { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..State::default() };
-        Self { scope, link, state: Mutex::new(state), pid: std::process::id() }
+        Self { scope, link, state: Mutex::new(state), is_unwinding: AtomicBool::new(false), pid: std::process::id() }
     }
 
     pub(super) fn scope(&self) -> &Scope {
@@ -97,25 +101,50 @@ impl PlainTest {
             state.unreported = Some(problem);
             return;
         }
-        let scope = self.scope.clone();
-        let report = threads::run_apart("peer-report", move || {
-            let outcome =
-                Some(evidence::now(&scope, Some(problem))).filter(|it| evidence::is_worth_a_report(&scope, it))?;
-            report::flush_live();
-            Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
-        });
         state.unreported = None;
-        if let Some(report) = report.flatten() {
+        if let Some(report) = self.report(problem) {
+            if is_own_thread && report.has_bundle() && (state.forwarded.is_some() || runner::is_nextest()) {
+                self.is_unwinding.store(true, Ordering::SeqCst);
+                self.scope.mute(true);
+            }
+            report::flush_live();
             state.forwarded.iter().for_each(Forwarded::flush);
-            report.print_captured();
+            report.postpone();
             state.reports.push(report);
             state.of_threads += usize::from(!is_own_thread);
         }
     }
 
-    pub(super) fn may_have_failed(&self, problem: Problem) {
+    fn report(&self, problem: Problem) -> Option<PlainReport> {
+        let scope = self.scope.clone();
+        threads::run_apart("peer-report", move || {
+            let outcome =
+                Some(evidence::now(&scope, Some(problem))).filter(|it| evidence::is_worth_a_report(&scope, it))?;
+            Some(PlainReport::new(scope.name(), evidence::diagnosed(&scope, outcome)))
+        })?
+    }
+
+    /// Shows the peers' output again if the test has caught its panic. Must run on the test's own thread.
+    pub(super) fn goes_on(&self) {
+        if !std::thread::panicking() && self.is_unwinding.swap(false, Ordering::SeqCst) {
+            self.scope.mute(false);
+        }
+    }
+
+    /// Records the error that the test is printing. Returns its report if this is the last chance to add that to the
+    /// output that libtest captures. Without symbols, the error may be one that the test only logs.
+    pub(super) fn may_have_failed(&self, problem: Problem) -> Option<String> {
         self.scope.end_teardown();
-        self.state.lock().unreported = Some(problem);
+        let mut state = self.state.lock();
+        if state.forwarded.is_none() || self.is_forked() || !has_symbols() {
+            state.unreported = Some(problem);
+            return None;
+        }
+        self.scope.mute(true);
+        let report = self.report(problem)?;
+        let text = format!("\n{}", report.set_apart());
+        state.reports.push(report);
+        Some(text)
     }
 
     /// Waits until the forwarded output so far is in the test's captured output.
@@ -178,7 +207,14 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
              share this server, start it with `peer::start`"
         )));
     }
+    if runner::is_nextest() {
+        // Only the exit of the process shows whether this output belongs into a bundle.
+        scope.mute(true);
+    }
     let incidents = scope.conclude(Occasion::without_deadline("the test ended"), Context::Test).incidents;
+    if let Some(report) = reports.last() {
+        report.save_teardown(&scope.output(&[], false));
+    }
     // Only the end of the process shows whether a test that panicked has passed.
     let Consequences { problem, warnings } = Consequences::of(incidents.clone(), outcome::Ended::Passed);
     let Checked { failures: of_hosts, warnings: shared } = uses::check(&scope);

@@ -159,7 +159,8 @@ impl Libtest {
         let palette =
             if matches!(self.destination, Destination::Captured) { palette_of_reports() } else { Palette::Plain };
         let cause = Palette::Plain.sanitize(&result.cause_text()).into_owned();
-        self.print(palette, &(cause + &result.details.text(palette)));
+        let separator = if result.last.output.iter().any(|line| line.is_shown) { notes::SEPARATOR } else { "" };
+        self.print(palette, &format!("{separator}{cause}{}", result.details.text(palette)));
         self.headline = result.reason_for_nextest().or(self.headline.take());
     }
 

@@ -11,6 +11,9 @@ mod activity;
 #[cfg(feature = "harness")]
 pub(crate) use activity::{Activity, NodeActivity};
 
+/// Sets a report apart from the live output before it.
+pub(super) const SEPARATOR: &str = "\n======== report ========\n";
+
 /// Renders a note in one line. It is about the test, hook or group `name`, or about the run if `name` is empty.
 pub(crate) fn note(name: &str, note: &Note) -> String {
     let text = match note {

@@ -2,8 +2,11 @@
 //! later, once the run is known to have failed.
 
 use std::path::PathBuf;
+use std::thread::{self, ThreadId};
 
+use peer_base::util::mutex::Mutex;
 use peer_base::util::sanitize;
+use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
@@ -14,6 +17,9 @@ use super::{length, plain};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::report::notes;
 use crate::runner;
+
+/// The reports of the panics that are being printed, each with its thread.
+static POSTPONED: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());
 
 pub(crate) struct PlainReport {
     report: Report,
@@ -39,16 +45,38 @@ impl PlainReport {
         let text = result.cause_text() + &result.details.text(Palette::Plain);
         // The report may be kept until the process exits. To save memory, keep only the data that its headline needs.
         for attempt in &mut report.attempts {
-            let Attempt { problem, evidence, took, bundle, .. } = std::mem::take(attempt);
-            *attempt = Attempt { problem, evidence, took, ..Attempt::default() };
+            let Attempt { problem, evidence, took, labels, bundle, .. } = std::mem::take(attempt);
+            *attempt = Attempt { problem, evidence, took, labels, ..Attempt::default() };
             attempt.bundle.page = bundle.page;
         }
         Self { report, text }
     }
 
-    /// Prints the report so that libtest captures it. Must be called on the test's thread.
-    pub(crate) fn print_captured(&self) {
-        print_captured(self.text.trim_end());
+    /// The report below a line that sets it apart from the output before it.
+    pub(crate) fn set_apart(&self) -> String {
+        sanitize::for_job(&sanitize::text(&format!("{}{}", notes::SEPARATOR, self.text.trim_end()))).into_owned()
+    }
+
+    /// Has the report printed after the panic of the calling thread.
+    pub(crate) fn postpone(&self) {
+        POSTPONED.lock().push((thread::current().id(), self.set_apart()));
+    }
+
+    pub(crate) fn has_bundle(&self) -> bool {
+        self.report.attempts.iter().any(|attempt| attempt.bundle.page.is_some())
+    }
+
+    /// Adds the lines of `output` that came after the failure to the bundle.
+    pub(crate) fn save_teardown(&self, output: &[Line]) {
+        let Some(Attempt { bundle, took, labels, .. }) = self.report.attempts.last() else { return };
+        let later = output.iter().filter(|line| line.at > *took);
+        let text: String = later.map(|line| notes::live(labels.of(&line.node), &format!("{line}\n"))).collect();
+        if let Some(file) =
+            bundle.page.as_ref().filter(|_| !text.is_empty()).map(|page| page.with_file_name("teardown.txt"))
+            && let Err(error) = std::fs::write(&file, &*sanitize::text(&text))
+        {
+            plain::problems(&[format!("cannot write {}: {error}", file.display())]);
+        }
     }
 
     /// Prints the report directly to standard error, for use after libtest has printed its own output.
@@ -73,6 +101,26 @@ impl PlainReport {
         #[cfg(feature = "harness")]
         self.report.attempts.iter().filter_map(|it| it.bundle.page.as_deref()).for_each(crate::bundle::Bundle::remove);
     }
+}
+
+/// Prints the report of the calling thread's panic.
+pub(crate) fn print_own_postponed() {
+    let own = Vec::from_iter(POSTPONED.lock().extract_if(.., |(id, _)| *id == thread::current().id()));
+    own.iter().for_each(|(_, text)| print_captured(text));
+}
+
+/// Prints the reports that are left because a panic hook of the user has called `exit`.
+pub(crate) fn print_all_postponed() {
+    let all = std::mem::take(&mut *POSTPONED.lock());
+    all.iter().for_each(|(_, text)| plain::print(text));
+}
+
+/// Prints the lines of peers that were held back from the live output, because their test has passed after all.
+pub(crate) fn print_muted(output: &[Line]) {
+    output
+        .iter()
+        .filter(|line| !line.is_shown && !line.node.is_empty())
+        .for_each(|line| plain::print(&line.to_string()));
 }
 
 /// Prints `text` so that libtest captures it. Must be called on a test's thread.

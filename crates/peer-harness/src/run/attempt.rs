@@ -21,8 +21,8 @@ use super::worker::{Job, OwnNetwork, Purpose, Worker};
 use crate::concurrent::Presence;
 use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
 use crate::event::Note;
-use crate::everywhere;
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, Remote, claim_panic};
+use crate::{everywhere, runner};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]
@@ -122,6 +122,8 @@ pub(super) fn run(
     }
     let mut outcome = AttemptOutcome::new(problem, took, worker.take_peers());
     outcome.attempt.labels = scope.labels();
+    // Nextest prints the live output of a failed test. Only the bundle needs that of the teardown.
+    scope.mute(failed_at.is_some() && runner::is_nextest());
     let mut teardown = Teardown { test, around, worker, outcome, failed_at, abandoned: Vec::new() };
     teardown.keep_files_of_failure();
     teardown.run_ends(&passed);
@@ -156,7 +158,7 @@ pub(super) fn run(
         outcome.diagnose(&scope, at);
         outcome.add_shared_output(&scope);
         uses::add_evidence(&scope, &mut outcome.attempt, at);
-        outcome.add_facts();
+        outcome.add_facts(&scope);
     }
     outcome.attempt.comments.splice(0..0, scope.comments());
     // Do not report an ineffective `skip` call if the test was abandoned. The call might still have taken effect if the

@@ -142,7 +142,7 @@ impl GroupScope {
         outcome.diagnose(&scope, failed_at);
         outcome.add_shared_output(&scope);
         uses::add_evidence(&scope, &mut outcome.attempt, failed_at);
-        outcome.add_facts();
+        outcome.add_facts(&scope);
         nemesis::add_evidence(&mut outcome, &scope);
         Box::new(outcome)
     }

@@ -30,11 +30,11 @@ pub(super) fn run(
     for number in 1.. {
         let last = attempt(number);
         if number <= test.retries && !is_pointless() && may_pass_on_retry(test, last.attempt.problem.as_ref()) {
-            let Attempt { problem, evidence, labels, output, directory, blocked, .. } = &last.attempt;
+            let Attempt { problem, evidence, output, directory, blocked, .. } = &last.attempt;
             attempts.push(AttemptOutcome::from(Attempt {
                 problem: problem.clone(),
                 evidence: evidence.clone(),
-                labels: labels.clone(),
+                labels: last.labels(),
                 output: output[output.len().saturating_sub(LINES)..].to_vec(),
                 directory: directory.clone(),
                 blocked: blocked.clone(),

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) use peer_base::diag::hang::WaitKind;
 use peer_base::diag::hang::{Activity, Link, Party};
@@ -33,6 +34,8 @@ pub(super) struct Actor {
     /// processes that run the same executable. It is 0 for runtime threads and for remote functions.
     pub(super) spawned: u64,
     pub(super) progress: Progress,
+    /// For a thread that spins, how long it was seen to do so.
+    pub(super) computed: Option<Duration>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -147,7 +150,14 @@ impl Actor {
     /// Converts the actor to a `Party`, which describes it in a report. Returns `None` for a library future.
     pub(super) fn party(&self, node: &NodeId, link: Option<Link>) -> Option<Party> {
         let trace = place::trace(&self.frames)?;
-        Some(Party { node: node.clone(), is_thread: self.is_thread, trace, state: self.state(), link })
+        Some(Party {
+            node: node.clone(),
+            is_thread: self.is_thread,
+            trace,
+            state: self.state(),
+            computed: self.computed,
+            link,
+        })
     }
 
     pub(super) fn is_in_block_on(&self) -> bool {

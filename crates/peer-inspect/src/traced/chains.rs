@@ -7,6 +7,7 @@
 //! | a `oneshot` channel of tokio | the one with the sender; if that is in a message on an `mpsc` channel of tokio, the one with the receiver |
 //! | a `JoinHandle` or a `JoinSet` | the thread or task |
 //! | a TCP connection to another node on this machine | the one with the other end; the one with the listener, if the connection is not accepted |
+//! | a TCP connection to any other process | its addresses, from which a report finds a child process or a shared server |
 //! | a response of hyper, so also of reqwest and tonic | the handler of that request |
 //!
 //! The chain ends at any other wait, and at a value that lies in a collection or behind an `Arc`, such as a sender in a
@@ -123,7 +124,11 @@ impl<'a> Chains<'a> {
         }
         let back = by.and_then(|edge| edge.from).map(|from| from.other());
         let waits = self.graph.actor(id).progress != Progress::Spins;
-        self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back))
+        let next = self.graph.edges(id).into_iter().find(|edge| waits && (back.is_none() || edge.from != back));
+        if let Some(own) = self.graph.way_outside(id).filter(|own| waits && next.is_none() && Some(*own) != back) {
+            followed.chain.end = End::Socket([own.local, own.remote]);
+        }
+        next
     }
 
     /// Chooses the holder of the awaited resource, at which the chain continues. A holder that was only guessed from

@@ -38,6 +38,7 @@ impl Findings {
                 port: unanswered.port,
                 port_name: None,
                 waited: unanswered.waited,
+                is_answered: false,
                 ended: unanswered.ended,
                 chain,
                 age: None,

@@ -197,6 +197,13 @@ impl<'a> Graph<'a> {
         waits.into_iter().filter_map(edge).collect()
     }
 
+    /// Returns a connection on which the actor waits, and which it has opened to a process that is not in the graph.
+    pub(super) fn way_outside(&self, id: Id) -> Option<Endpoint> {
+        let waits = self.actor(id).waits.iter().filter(|wait| wait.kind == WaitKind::Io);
+        let mut endpoints = waits.filter_map(|wait| Some(self.endpoint(id.0, wait.resource?)?.0));
+        endpoints.find(|own| self.nodes[id.0].sockets.listener(own.local).is_none())
+    }
+
     pub(super) fn holders(&self, key: Key) -> &[Holder] {
         self.holders.get(&key).map_or(&[], Vec::as_slice)
     }

@@ -84,6 +84,7 @@ pub(super) fn watch(process: &Process<'_>, actors: &mut Vec<Actor>, mut watched:
             let is_lasting;
             (actor.progress, is_lasting) = of_thread(process, thread, actor, (&polled, &pace, began));
             has_lasted &= is_lasting;
+            actor.computed = computed(process, thread).filter(|_| actor.progress == Progress::Spins);
         }
         let spinning = spinning_tasks(process, actors, &watched, &pace);
         if has_lasted && (spinning.is_empty() || began.elapsed() >= LASTING) || began.elapsed() >= longest {
@@ -136,10 +137,9 @@ fn of_thread(
         Motion::Spins if !actor.is_in_block_on() && !has_yielding_spin => Progress::Spins,
         Motion::Sleeps | Motion::Moves | Motion::Spins => Progress::Moves,
     };
-    let earlier = if history.asleep_at.is_none() { history.unchanged_for } else { Duration::ZERO };
     let has_lasted = match motion {
         Motion::Sleeps if is_there == Some(true) => history.counters.time_until(now) >= LASTING,
-        Motion::Spins => earlier + history.counters.time_until(now) >= LASTING,
+        Motion::Spins => computed(process, thread) >= Some(LASTING),
         _ => began.elapsed() >= LASTING,
     };
     let is_settled = match progress {
@@ -149,6 +149,13 @@ fn of_thread(
         Progress::BlocksRuntime => has_lasted,
     };
     (progress, is_settled)
+}
+
+/// Returns how long a spinning thread has been seen to run without a wait.
+fn computed(process: &Process<'_>, thread: &Thread) -> Option<Duration> {
+    let (history, now) = (process.baseline.of(thread.tid?)?, Counters::of(thread.tid?)?);
+    let earlier = if history.asleep_at.is_none() { history.unchanged_for } else { Duration::ZERO };
+    Some(earlier + history.counters.time_until(now))
 }
 
 /// Returns the addresses of the tasks that spin but keep yielding. A task that never yields is detected through its

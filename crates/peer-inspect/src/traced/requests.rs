@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use peer_base::diag::hang::{Activity, Link};
+use peer_base::diag::hang::{Activity, End, Link};
 use peer_base::util::sort;
 
 use super::chains::{Chains, Followed};
@@ -102,7 +102,10 @@ impl Clients<'_> {
             let is_silent = seen.request.status == Status::Unanswered && seen.age() >= SILENT;
             let is_sure = is_silent || edge.is_some_and(|edge| is_busy(chains, edge));
             let waited = seen.at.min(self.period.end).saturating_duration_since(seen.request.sent_at);
-            let followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
+            let mut followed = edge.map(|edge| chains.behind_edge(edge)).unwrap_or_default();
+            if edge.is_none() {
+                followed.chain.end = End::Socket([own.local, own.remote]);
+            }
             let ended = self.period.end.checked_duration_since(seen.until).filter(|ended| *ended >= RELATED);
             is_sure.then_some(Unanswered { node, port: own.remote.port(), waited: Some(waited), ended, followed })
         });

@@ -80,7 +80,7 @@ impl Sampled {
             let mut earlier = Findings::of(&then, clients, functions);
             if says_more(&earlier.hang, &findings.hang) {
                 age = Some(failed_at.saturating_duration_since(past.at));
-                date(&mut earlier.hang, &findings.hang, age);
+                date(&mut earlier.hang, &findings.hang, age, past.answered);
                 (findings, shown) = (earlier, then);
             }
         }
@@ -167,10 +167,18 @@ fn says_more(earlier: &Hang, now: &Hang) -> bool {
     !hides && shown(earlier) > shown(now)
 }
 
-/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the current state.
-fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>) {
+/// Sets `age` on the requests and cycles that appear in the earlier heap copies but not in the current state. Such a
+/// request may have been `answered`, on a port and after a time.
+fn date(earlier: &mut Hang, now: &Hang, age: Option<Duration>, answered: Option<(u16, Duration)>) {
     for request in &mut earlier.requests {
         request.age = age.filter(|_| !now.requests.iter().any(|it| it.chain == request.chain));
+        if let Some((port, waited)) = answered
+            && port == request.port
+            && request.age.is_some()
+            && request.waited.is_none()
+        {
+            (request.waited, request.is_answered) = (Some(waited), true);
+        }
     }
     for cycle in &mut earlier.cycles {
         cycle.age =

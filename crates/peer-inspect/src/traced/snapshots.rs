@@ -72,6 +72,8 @@ pub(super) enum Earlier {
 /// The state of the nodes in the last snapshot before a failure, keyed by process id.
 pub(super) struct Past {
     pub(super) at: Instant,
+    /// If the request has got its answer since, its port, and how long it had waited at the time of the snapshot.
+    pub(super) answered: Option<(u16, Duration)>,
     pub(super) sockets: HashMap<u32, Sockets>,
     pub(super) memories: HashMap<u32, Earlier>,
 }
@@ -79,6 +81,7 @@ pub(super) struct Past {
 struct RequestSnapshot {
     at: Instant,
     reason: RequestId,
+    status: Status,
     sockets: HashMap<u32, Sockets>,
     /// The heap copy of each process, or `None` if it did not fit in the memory budget.
     memories: HashMap<u32, Option<Arc<Memory>>>,
@@ -149,7 +152,7 @@ impl RequestSnapshots {
                 continue;
             };
             self.unchanged.update(pids.iter().copied());
-            let mut snapshot = RequestSnapshot { at: now, reason, sockets, memories: HashMap::new() };
+            let mut snapshot = RequestSnapshot { at: now, reason, status, sockets, memories: HashMap::new() };
             // Copy the node that received the request first, before the other nodes use up the memory budget.
             for pid in std::iter::once(server).chain(pids.iter().copied().filter(|pid| *pid != server)) {
                 snapshot.memories.extend(self.copy(pid, status, reason).map(|memory| (pid, memory)));
@@ -209,12 +212,15 @@ impl RequestSnapshots {
     /// Returns the state of the nodes during an unanswered request, if that request lasted into `period`.
     pub(super) fn past(&self, connections: &[Tracked], period: &Range<Instant>) -> Option<Past> {
         let [older, newer] = self.snapshots.first_chunk().filter(|[older, newer]| older.reason == newer.reason)?;
-        requests(connections).find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
+        let ((endpoint, _), Seen { request, .. }) =
+            requests(connections).find(|(id, seen)| *id == newer.reason && period.start < seen.until)?;
+        let answered = (newer.status == Status::Unanswered && request.status == Status::Answered)
+            .then(|| (endpoint.remote.port(), newer.at.saturating_duration_since(request.sent_at)));
         let memories = newer.memories.iter().filter(|(pid, _)| cancels_requests(**pid)).map(|(pid, newer)| {
             let both = older.memories.get(pid).cloned().flatten().zip(newer.clone());
             (*pid, both.map_or(Earlier::NoRoom, |both| Earlier::Twice(both.into())))
         });
-        Some(Past { at: newer.at, sockets: newer.sockets.clone(), memories: memories.collect() })
+        Some(Past { at: newer.at, answered, sockets: newer.sockets.clone(), memories: memories.collect() })
     }
 }
 

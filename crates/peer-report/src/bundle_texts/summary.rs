@@ -96,7 +96,7 @@ fn first_cause<'a>(cause: &'a FirstCause, last: &Attempt) -> Object<'a> {
     Object::default()
         .with("text", plain(&last.labels.apply(&findings::block(cause))))
         .with("class", class)
-        .with_some("summary", findings::summary(cause).as_deref().map(plain))
+        .with_some("summary", findings::summary(cause).map(|line| plain(&last.labels.apply(&line))))
         .with_some("node", cause.node().map(|node| &*node.name))
         .with_some("location", sites.first().map(|(_, location)| location.to_string()))
         .with_all("sites", sites.iter().map(site))

@@ -13,7 +13,7 @@ use crate::facts::labels::Labels;
 use crate::facts::line::{Line, LineKind};
 use crate::facts::timeline::{ActivityKind, TestActivity};
 use crate::foreign::log_groups::Sorted;
-use crate::foreign::log_lines::{Level, Logged};
+use crate::foreign::log_lines::{Level, Logged, structured};
 use crate::foreign::places;
 use crate::json::object::Object;
 use crate::render::nodes::seconds;
@@ -66,12 +66,14 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
     sort::by_key(&mut events, |event| event.at);
     let line = |Event { at, took, node, nodes, kind, text, level, group }: &Event<'_>| {
+        let message = structured(text).map(|(level, text)| sanitize::text(&format!("{level} {text}")).into_owned());
         Object::default()
             .with("version", VERSION)
             .with("at", at.as_secs_f64())
             .with("kind", *kind)
             .with("node", *node)
             .with("text", &*sanitize::text(text))
+            .with_some("message", message)
             .with_some("took", took.map(|took| took.as_secs_f64()))
             .with_some("nodes", *nodes)
             .with_some("error", (*level == Level::Error).then_some(true))
@@ -150,7 +152,7 @@ fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
         TestActivity::Connection { at, took, node, port, unanswered } => {
             let request = unanswered.map(|sent| format!(", with no answer to a request sent at {}", seconds(sent)));
             let text = format!("a connection to {node} (port {port}){}", request.unwrap_or_default());
-            Event { took: Some(*took), ..Event::new(*at, "connection", text) }
+            Event { took: Some(*took), ..Event::new(*at, "connection", labels.apply(&text)) }
         }
     }
 }

@@ -7,8 +7,9 @@ use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 use serde::{Deserialize, Serialize};
 
-use super::node_facts::NodeFacts;
+use super::node_facts::{NodeFacts, Scene, Sessions};
 use crate::facts::place::Place;
+use crate::foreign::titles::Work;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Evidence {
@@ -24,6 +25,19 @@ pub struct Evidence {
     pub barrier: Option<MissedBarrier>,
     /// The source location at which the test itself was waiting when it timed out.
     pub place: Option<Place>,
+}
+
+impl Evidence {
+    /// Adds the facts about the nodes, and continues the chains of waits into the nodes' child processes.
+    pub fn add_facts(&mut self, scene: Scene<'_>) {
+        let sessions = Sessions { nodes: scene.nodes, claims: scene.claims };
+        let Hang { requests, stalls, suspects, .. } = &mut self.hang;
+        // A statement that is merely running matters only if it may be holding up a request.
+        let least = if self.symptom.has_waited && !requests.is_empty() { Work::Other } else { Work::KeepsTransaction };
+        let chains = requests.iter_mut().map(|it| &mut it.chain).chain(self.calls.iter_mut().map(|it| &mut it.chain));
+        chains.chain(stalls).chain(suspects).for_each(|chain| sessions.follow(&mut chain.end));
+        self.facts = NodeFacts { sessions: sessions.notable(least), ..NodeFacts::of(scene) };
+    }
 }
 
 /// How the failure appeared to the test.

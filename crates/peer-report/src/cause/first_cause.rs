@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use peer_base::diag::hang::{Chain, Cycle, End, Missing, Party, Request};
+use peer_base::diag::hang::{Chain, Child, Cycle, End, Missing, Party, Request};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 
@@ -119,6 +119,12 @@ impl Finding {
             | Self::Absent(.., Some(Call { chain, .. })) => &chain.parties,
             _ => &[],
         }
+    }
+
+    /// The child process at which the chain of a request or a call ends.
+    pub(crate) fn child(&self) -> Option<&Child> {
+        let (Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. })) = self else { return None };
+        if let End::Child(child) = &chain.end { Some(child) } else { None }
     }
 
     /// The threads and tasks that the finding lists besides its chain or cycle.

@@ -8,27 +8,28 @@
 //! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks, disks and clocks |
 //! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
 //!
-//! `pressure` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
+//! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
 
 mod addresses;
 mod faults;
 mod logs;
 mod messages;
 mod pressure;
+mod sessions;
 
-use std::collections::HashMap;
 use std::time::Duration;
 
+use peer_base::diag::hang::Child;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 use serde::Serialize;
 
 pub use self::addresses::Address;
 pub use self::faults::Fault;
-pub use self::logs::{LogFact, LogFacts};
+pub use self::logs::{Kind, LogFact, LogFacts};
 pub use self::messages::Message;
 pub use self::pressure::Pressure;
-use crate::facts::limits::Limits;
+pub(super) use self::sessions::Sessions;
 use crate::facts::line::Line;
 use crate::facts::standing::{Port, Standing};
 use crate::facts::timeline::BandSpan;
@@ -36,15 +37,14 @@ use crate::facts::timeline::BandSpan;
 /// How many of the newest faults are kept.
 const FAULTS: usize = 3;
 
-/// The resource usage and the limits of each node that ran on this machine, keyed by node name.
-pub type Readings = HashMap<String, Limits>;
-
 /// What is known about a failed attempt, whatever its nodes run.
 #[derive(Clone, Copy, Default)]
 pub struct Scene<'a> {
     pub nodes: &'a [Standing],
     pub output: &'a [Line],
     pub bands: &'a [BandSpan],
+    /// The texts that mark the test's own lines in the output of shared nodes.
+    pub claims: &'a [String],
     /// The failure message, and the time of the failure.
     pub message: &'a str,
     pub until: Duration,
@@ -60,6 +60,8 @@ pub struct NodeFacts {
     pub absent: Vec<(NodeId, String)>,
     /// The declared ports on which nothing listens.
     pub closed: Vec<(NodeId, Port)>,
+    /// The sessions of databases that stand out, and to which no chain of waits leads.
+    pub sessions: Vec<Child>,
     pub logs: LogFacts,
     /// The newest faults, oldest first.
     pub faults: Vec<Fault>,
@@ -68,14 +70,15 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
-    pub fn of(Scene { nodes, output, bands, message, until }: Scene<'_>) -> Self {
+    pub fn of(Scene { nodes, output, bands, claims, message, until }: Scene<'_>) -> Self {
         let mut faults = faults::all(nodes, output, bands, until);
         let closed = nodes.iter().flat_map(|node| node.closed_ports().map(|port| (node.id.clone(), port.clone())));
         Self {
             pressures: pressures(nodes),
             absent: nodes.iter().filter_map(|node| Some((node.id.clone(), node.absence.clone()?))).collect(),
             closed: closed.collect(),
-            logs: LogFacts::of(nodes, output, &faults, until),
+            sessions: Vec::new(),
+            logs: LogFacts::of(Sessions { nodes, claims }, output, &faults, until),
             faults: faults.split_off(faults.len().saturating_sub(FAULTS)),
             addresses: addresses::find(message, nodes),
         }
@@ -83,6 +86,13 @@ impl NodeFacts {
 
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether a fact says more than the test's own failure, and so may come before it.
+    pub fn stand_out(&self) -> bool {
+        let Self { pressures, absent, closed, sessions, logs, .. } = self;
+        !(pressures.is_empty() && absent.is_empty() && closed.is_empty() && sessions.is_empty())
+            || logs.shown.iter().any(|fact| fact.kind <= Kind::Periodic)
     }
 
     /// The first node that has run out of file descriptors, or has reached one of its own memory limits.

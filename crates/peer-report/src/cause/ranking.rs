@@ -13,13 +13,14 @@
 //! | proof | a thread or a task spins or blocks its runtime, on another node | if the failure names that node, or if the test was not waiting for a request or a call elsewhere. The second case needs a time-out if the failure names other nodes, or if a thread outside a runtime spins |
 //! | path | a node did not arrive at a barrier | after the time-out of that barrier, also inside a call |
 //! | path | a call or a request has no answer | after a time-out |
+//! | path | a request was slow, and has ended just before the failure | without a proof |
 //! | proof | a linked peer that is not a tool has exited with status 0, and the test did not know | after a lost connection, or if no remote function has returned an `Err` |
 //! | path | the test itself still waits | after its timetrap |
 //! | candidate | a thread or a task waits for a lock, a semaphore or room in a channel, or leaves messages in its channel | after a time-out |
 //!
 //! Further proofs follow the first one, except after a crash, and paths follow those. Equal findings on several nodes
 //! are shown once. A panic or a spin that does not explain the failure is a *bystander*. After a failure that is no
-//! time-out, paths and candidates are only comments. So are open requests if the test fails in an `eventually` whose
+//! time-out, other paths and candidates are only comments. So are open requests if the test fails in an `eventually` whose
 //! attempts return at once, and a panic whose node crashed while the test went on.
 //!
 //! The crash of a peer that is not linked is a proof if the test has no other node, has lost a connection, names that
@@ -37,7 +38,7 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Missing, Party, WayOut};
+use peer_base::diag::hang::{Activity, Chain, Cycle, End, Missing, Party, Request, WayOut};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
@@ -67,6 +68,8 @@ pub struct Diagnosis {
     pub bystanders: Vec<Counted>,
     /// Weaker findings that may be unrelated to the failure.
     pub asides: Vec<Counted>,
+    /// The facts about the nodes if none of them stands out, and there is no cause. They follow the failure.
+    pub context: NodeFacts,
 }
 
 pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
@@ -110,7 +113,8 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
         // After a crash, or if the test did not time out, open requests and candidates are unlikely to be the cause. An
         // open request may be a subscription, and contention does not explain a wrong result. So list them as possibly
         // unrelated findings if there is no proof, and omit them otherwise.
-        let requests = paths.drain(..).filter(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
+        paths.retain(|path| matches!(path, Finding::Request(_)) && !path.parties().is_empty());
+        let requests = paths.extract_if(.., |path| !proofs.is_empty() || !is_slow(path));
         let all = counted(requests.collect()).into_iter().chain(candidates.drain(..));
         asides.extend(all.take(if proofs.is_empty() { LISTED } else { 0 }));
     }
@@ -123,10 +127,17 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     // A request names its port itself.
     let is_asked = |port| paths.iter().any(|it| matches!(&it.finding, Finding::Request(it) if Some(it.port) == port));
     facts.addresses.retain(|address| !is_asked(address.port));
+    facts.sessions.retain(|session| !paths.iter().any(|path| path.finding.child() == Some(session)));
     let cause = FirstCause { proofs, paths, candidates, missing, facts };
-    let is_empty =
-        cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_none() && cause.facts.is_empty();
-    Diagnosis { cause: (!is_empty).then_some(cause), bystanders, asides }
+    if cause.head().is_none() && cause.candidates.is_empty() && cause.missing.is_none() && !cause.facts.stand_out() {
+        return Diagnosis { cause: None, bystanders, asides, context: cause.facts };
+    }
+    Diagnosis { cause: Some(cause), bystanders, asides, context: NodeFacts::default() }
+}
+
+/// Whether a request was held up until shortly before the failure, and has ended since.
+fn is_slow(path: &Finding) -> bool {
+    matches!(path, Finding::Request(Request { age: Some(age), waited: Some(waited), .. }) if age <= waited)
 }
 
 /// Whether a defect can explain the failure that the test saw. `has_request` is true if the test is known to have

@@ -16,7 +16,7 @@ fn line(line: u32) -> Location {
 
 pub(crate) fn party(node: &str, at: u32, state: Activity) -> Party {
     let trace = Trace { callee: None, frames: vec![UserFrame { function: String::new(), location: Some(line(at)) }] };
-    Party { node: NodeId::named(node), is_thread: false, trace, state, link: None }
+    Party { node: NodeId::named(node), is_thread: false, trace, state, computed: None, link: None }
 }
 
 pub(crate) fn chain(node: &str, at: u32, state: Activity) -> Chain {
@@ -28,6 +28,7 @@ pub(crate) fn request(node: &str, chain: Chain) -> Request {
         node: NodeId::named(node),
         port: 80,
         port_name: None,
+        is_answered: false,
         ended: None,
         waited: Some(Duration::from_secs(3)),
         chain,

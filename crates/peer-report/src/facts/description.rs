@@ -13,6 +13,8 @@ use crate::facts::limits::Limits;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Description {
     pub id: NodeId,
+    /// What a report calls the peer if it has no label. Several peers may have the same nickname.
+    pub nickname: String,
     /// The full name, `name@host`.
     pub node: String,
     /// The process id, and the host if it is another machine.

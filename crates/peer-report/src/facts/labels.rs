@@ -8,12 +8,11 @@
 //! A label has the name of the test's parameter, so it is `cluster[1]` for `cluster: Nodes`. Its index is the rank,
 //! also in an `everywhere` test, and a restart keeps it.
 //!
-//! | where | a node of `#[peer_test(nodes = N)]` | any other peer, also one of a group |
-//! |---|---|---|
-//! | errors, barriers and comments in a report | `nodes[1]` | its name |
-//! | the column of the output, the lanes of the page | `nodes[1]` | the part of its name that differs, such as `elects-3` |
-//! | faults and frames of a network | `nodes[1]` | its host name, such as `n2` |
-//! | `--nocapture` | the label and the name, since concurrent tests have equal labels | its name |
+//! Any other peer gets its label from its nickname when the test has ended. Equal nicknames are numbered in the order
+//! of the peers, as in `redis-server#2`. A name that the test has chosen needs no label.
+//!
+//! Live output has both the label and the name, since concurrent tests have equal labels. The faults and frames of a
+//! network have a label such as `nodes[1]`, or else a host name such as `n2`.
 //!
 //! `Peer::name`, host names, directories and schedules have no labels. The lines about the crashes and leaks of a test
 //! that passes have names.
@@ -29,6 +28,25 @@ pub struct Labels(Vec<NodeId>);
 impl Labels {
     pub fn new(nodes: Vec<NodeId>) -> Self {
         Self(nodes)
+    }
+
+    /// Adds a label for each of these peers, which come with their nicknames.
+    pub fn complete(&mut self, peers: &[(&NodeId, &str)]) {
+        let mut distinct: Vec<(&NodeId, &str)> = Vec::new();
+        for &(id, nickname) in peers {
+            distinct.extend(distinct.iter().all(|(other, _)| other.name != id.name).then_some((id, nickname)));
+        }
+        for (at, &(id, nickname)) in distinct.iter().enumerate() {
+            let equal =
+                |all: &[(&NodeId, &str)]| all.iter().filter(|it| it.0.label.is_none() && it.1 == nickname).count();
+            let label = match equal(&distinct) {
+                _ if id.label.is_some() || *id.name == *nickname => id.label.clone(),
+                1 => Some(nickname.into()),
+                _ => Some(format!("{nickname}#{}", equal(&distinct[..=at])).into()),
+            };
+            self.0.retain(|known| known.name != id.name);
+            self.0.push(NodeId { label, ..id.clone() });
+        }
     }
 
     /// Returns the label of the node that has this name in its scope.
@@ -50,7 +68,7 @@ impl Labels {
         let Some((name, host)) = word.split_once('@') else {
             // `word` has no `@host` part, so replace it only if it is a generated name. A name that the test chose,
             // such as `db`, could also be the name of a function or a barrier.
-            let is_generated = word.rsplit_once('-').is_some_and(|(_, last)| last.parse() == Ok(std::process::id()));
+            let is_generated = word.rsplit('-').take_while(|part| part.parse::<u32>().is_ok()).count() >= 2;
             return self.of(word).filter(|_| is_generated);
         };
         let is_on_two_hosts = self.0.iter().any(|id| id.name.split_once('@').is_some_and(|(other, _)| other == name));
@@ -81,5 +99,16 @@ mod tests {
     #[test]
     fn a_name_that_two_hosts_have_is_not_guessed() {
         assert_eq!(labels(&["db", "db@b"]).apply("`db@b`, `db@10.0.0.2`"), "`nodes[1]`, `db@10.0.0.2`");
+    }
+
+    #[test]
+    fn only_equal_nicknames_are_numbered() {
+        let mut labels = labels(&["t-1-7"]);
+        let names = ["t-1-7", "t-2-7", "t-3-7", "t-4-7", "t-2-7", "db"];
+        let mut ids = names.map(NodeId::named);
+        ids[0] = labels.0[0].clone();
+        labels.complete(&Vec::from_iter(ids.iter().zip(["api", "api", "redis", "redis", "api", "db"])));
+        let shown = names.map(|name| labels.apply(&format!("`{name}`")).replace('`', ""));
+        assert_eq!(shown, ["nodes[0]", "api", "redis#1", "redis#2", "api", "db"]);
     }
 }

@@ -8,10 +8,19 @@ use peer_base::diag::node_id::NodeId;
 use serde::Serialize;
 
 use super::limits::Limits;
+use super::process::Process;
 
 #[derive(Clone, Debug)]
 pub struct Standing {
     pub id: NodeId,
+    /// A text that is equal for nodes that run the same program.
+    pub role: String,
+    /// Whether other tests may have used the node at the same time.
+    pub is_shared: bool,
+    /// When the node was first ready for this test.
+    pub ready_at: Duration,
+    /// The node's process, followed by its descendants.
+    pub processes: Vec<Process>,
     /// Why the node cannot answer, such as `paused`. `None` if it runs, or if it is a tool.
     pub absence: Option<String>,
     pub ip: Option<IpAddr>,
@@ -33,7 +42,19 @@ pub struct Port {
 impl Standing {
     /// A node of which only the name is known.
     pub fn of(id: NodeId) -> Self {
-        Self { id, absence: None, ip: None, ports: Vec::new(), limits: None, boots: Vec::new(), stops: Vec::new() }
+        Self {
+            role: id.name.to_string(),
+            id,
+            is_shared: false,
+            ready_at: Duration::ZERO,
+            processes: Vec::new(),
+            absence: None,
+            ip: None,
+            ports: Vec::new(),
+            limits: None,
+            boots: Vec::new(),
+            stops: Vec::new(),
+        }
     }
 
     /// The declared ports, and then the others on which the node listens.

@@ -63,6 +63,17 @@ impl Logged {
     }
 }
 
+/// Returns the level of a line of JSON or logfmt, and its message followed by its other fields.
+pub fn structured(line: &str) -> Option<(String, String)> {
+    formats::structured(&plain(line)).map(|(level, text)| (level, if line.len() > READ { text + " .." } else { text }))
+}
+
+/// Whether a line has a level, and so does not continue the line before it.
+pub fn begins_record(line: &str) -> bool {
+    let line = plain(line);
+    !formats::is_continuation(&line) && LogEntry::of(&line).level.is_some()
+}
+
 /// A key for grouping similar messages. It omits all words that contain a digit, such as times, addresses, ports and
 /// ids.
 pub fn pattern(message: &str) -> String {

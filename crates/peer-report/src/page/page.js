@@ -9,17 +9,17 @@ const local = name => name.split("@")[0];
 const seconds = time => `${time.toFixed(3)} s`;
 const counted = (count, noun) => `${count} ${noun}${count === 1 ? "" : "s"}`;
 
-// What the page calls each node: its label, or else the part of its name that distinguishes it.
+// What the page calls each node: its label, or else its name.
 const shortNames = new Map(data.nodes.map(node => {
-  // Faults name the hosts of a network, unless their nodes have labels.
-  const host = !node.label && data.attachments.includes("network.txt") ? `@${node.name.split("@")[1]}` : "";
+  // Faults name the hosts of a network, unless their nodes have labels such as `nodes[1]`.
+  const host = !node.label?.endsWith("]") && data.attachments.includes("network.txt") ? `@${node.name.split("@")[1]}` : "";
   return [local(node.name), node.short_name + host];
 }));
 const short = name => shortNames.get(name) ?? (name || "test");
-const labelled = new Set(data.nodes.filter(node => node.label).map(node => local(node.name)));
+const labelled = new Set(data.nodes.filter(node => node.label?.endsWith("]")).map(node => local(node.name)));
 /** Compares numbers by value, so that `nodes[2]` comes before `nodes[10]`. */
 const naturally = new Intl.Collator("en", { numeric: true }).compare;
-/** The names of all nodes in the order of the page: those with a label first. */
+/** The names of all nodes in the order of the page: those with an index first. */
 const names = [...new Set([...data.nodes.map(node => local(node.name)), ...events.map(event => event.node)])]
   .filter(Boolean)
   .sort((a, b) => Number(labelled.has(b)) - Number(labelled.has(a)) || naturally(short(a), short(b)));
@@ -131,20 +131,7 @@ function showNode(node) {
   add(folded(card, "command line and options"), "pre", `${node.command_line}\n${node.options}`);
 }
 
-function showFiles() {
-  for (const file of [...data.reports, ...data.attachments, "summary.json", "timeline.jsonl"]) link(find("#files p"), file, file);
-  const size = bytes => bytes < 2 ** 10 ? `${bytes} B` : bytes < 2 ** 20 ? `${(bytes / 2 ** 10).toFixed(1)} KiB` : `${(bytes / 2 ** 20).toFixed(1)} MiB`;
-  for (const { source, bytes, path, note } of data.files) {
-    const row = add(find("#files table"), "tr"), cell = add(add(row, "td"), "code");
-    const name = source.startsWith(`${data.directory}/`) ? source.slice(data.directory.length + 1) : source;
-    path ? link(cell, name, path) : cell.append(name);
-    add(row, "td", path || bytes ? size(bytes) : "", "dim");
-    add(row, "td", path ? note : `left out: ${note}`, "dim");
-  }
-}
-
 showCause();
 showSourceCards();
 for (const name of names) data.nodes.filter(node => local(node.name) === name).forEach(showNode);
 find("#nodes").hidden = !data.nodes.length;
-showFiles();

@@ -65,7 +65,7 @@ function drawLane(name, row) {
   draw("path", { d: [...ticks].join(""), style, "stroke-width": 2 });
   draw("path", { d: [...connections].join(""), class: "connection", fill: "none", "stroke-width": 1.5 });
   for (const [x, event] of errors) {
-    button({ x, y: y + 4, class: event.error ? "error" : "warning" }, event.error ? "▲" : "△", `${seconds(event.at)}: ${event.text}`, () => showLines(event));
+    button({ x, y: y + 4, class: event.error ? "error" : "warning" }, event.error ? "▲" : "△", `${seconds(event.at)}: ${event.message ?? event.text}`, () => showLines(event));
   }
   // A fault covers the exit that it causes.
   for (const event of [...marks.values()].sort((a, b) => Number(b.kind === "down") - Number(a.kind === "down"))) {
@@ -127,7 +127,7 @@ function showLines(chosen = failure) {
   const part = find("[type=search]").value.toLowerCase(), withCalls = find("#calls").checked;
   const all = events.filter(event => isInRange(event) && !hidden.has(event.node) &&
     (withCalls || !WAITS.includes(event.kind)) &&
-    `${short(event.node)} ${event.text}`.toLowerCase().includes(part));
+    `${short(event.node)} ${event.text} ${event.message ?? ""}`.toLowerCase().includes(part));
   // A search shows every match.
   const { kept: matching, counts } = find("#fold").checked && !part ? fold(all, chosen) : { kept: all, counts: new Map() };
   const first = Math.max(0, Math.min(matching.indexOf(chosen) - MOST / 2, matching.length - MOST)), lines = find("#lines");
@@ -140,7 +140,7 @@ function showLines(chosen = failure) {
     const took = !event.took ? "" : ` · ${event.took < 1 ? `${(event.took * 1000).toFixed(1)} ms` : seconds(event.took)}`;
     add(row, "span", seconds(event.at));
     add(row, "span", short(event.node)).style.color = color(event.node);
-    const text = add(row, "span"), shown = withoutTimestamp(event.text);
+    const text = add(row, "span"), shown = event.message ?? withoutTimestamp(event.text);
     if (shown !== event.text) text.title = event.text;
     withSources(text, shown + took);
     if (counts.has(event)) add(text, "small", ` +${counts.get(event)} similar`, "repeats");

@@ -6,7 +6,7 @@ use peer_base::diag::location::Location;
 use peer_base::util::{timeouts, truncate};
 
 use super::nodes::seconds;
-use super::{findings, shortened};
+use super::{facts, findings, shortened};
 use crate::cause::first_cause::{Counted, FirstCause};
 use crate::cause::ranking::Diagnosis;
 use crate::foreign::backtraces;
@@ -36,6 +36,8 @@ pub(crate) struct Cause {
     location: Option<Location>,
     invalid_histories: Vec<InvalidHistory>,
     bystanders: Vec<Counted>,
+    /// The facts about the nodes that follow the failure.
+    context: Vec<String>,
 }
 
 impl Cause {
@@ -101,8 +103,12 @@ impl Cause {
     }
 
     /// Adds what went wrong on the nodes before the failure, which was at `location`.
-    pub(crate) fn after(self, Diagnosis { cause, bystanders, .. }: Diagnosis, location: Option<Location>) -> Self {
-        Self { first: cause, bystanders, location, ..self }
+    pub(crate) fn after(
+        self,
+        Diagnosis { cause, bystanders, context, .. }: Diagnosis,
+        location: Option<Location>,
+    ) -> Self {
+        Self { first: cause, bystanders, context: facts::lines(&context), location, ..self }
     }
 
     /// Adds the histories that were found to be invalid after the failure.
@@ -171,7 +177,8 @@ impl fmt::Display for Cause {
         for InvalidHistory { file, why } in &self.invalid_histories {
             write!(f, "\nthe test did not get to check `{file}`, which is invalid so far:\n{}", indent(why))?;
         }
-        self.bystanders.iter().try_for_each(|it| write!(f, "\n{}", findings::bystander(it)))
+        self.bystanders.iter().try_for_each(|it| write!(f, "\n{}", findings::bystander(it)))?;
+        self.context.iter().try_for_each(|fact| write!(f, "\n{fact}"))
     }
 }
 

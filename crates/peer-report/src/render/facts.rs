@@ -4,11 +4,12 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::sanitize;
 
 use super::nodes::seconds;
-use super::waits::list;
-use crate::cause::node_facts::{Address, Fault, LogFact, NodeFacts, Pressure};
+use super::waits::{child, list};
+use crate::cause::node_facts::{Address, Fault, Kind, LogFact, NodeFacts, Pressure};
 use crate::facts::limits::{MemoryLimit, Usage};
 use crate::facts::standing::Port;
 use crate::foreign::log_lines::Level;
+use crate::foreign::titles::Work;
 
 /// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;
@@ -22,8 +23,13 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
         let verb = if others.len() == 1 { "is" } else { "are" };
         lines.push(format!("{} {verb} also near a resource limit, or slow to accept connections", subject(&others)));
     }
+    let (locked, sessions): (Vec<_>, Vec<_>) =
+        facts.sessions.iter().partition(|it| Work::of(&it.title) == Work::WaitsForLock);
+    let session = |it| format!("a connection leads to {}", child(it));
+    let (new, logs) = facts.logs.shown.split_at(facts.logs.shown.partition_point(|fact| fact.kind == Kind::New));
+    lines.extend(locked.into_iter().map(session).chain(new.iter().map(logged)));
     lines.extend(absent(&facts.absent).into_iter().chain(closed(&facts.closed)));
-    lines.extend(facts.logs.shown.iter().map(logged));
+    lines.extend(sessions.into_iter().map(session).chain(logs.iter().map(logged)));
     if facts.logs.left_out > 0 {
         lines.push(format!(
             "the output has {} with a warning or an error",
@@ -39,14 +45,12 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
 }
 
 fn absent(nodes: &[(NodeId, String)]) -> Option<String> {
-    let ((node, why), others) = nodes.split_first()?;
-    Some(match others {
-        [] => format!("{node} is {why}"),
-        _ if others.iter().all(|(_, other)| other == why) => {
-            format!("{} are {why}", list(&nodes.iter().map(|(node, _)| node).collect::<Vec<_>>()))
-        }
-        _ => nodes.iter().map(|(node, why)| format!("{node} is {why}")).collect::<Vec<_>>().join("; "),
-    })
+    let is_first = |at: &usize| nodes[..*at].iter().all(|(_, why)| *why != nodes[*at].1);
+    let reasons = (0..nodes.len()).filter(is_first).map(|at| {
+        let all = Vec::from_iter(nodes.iter().filter(|(_, why)| *why == nodes[at].1).map(|(node, _)| node));
+        format!("{} {} {}", list(&all), if all.len() == 1 { "is" } else { "are" }, nodes[at].1)
+    });
+    (!nodes.is_empty()).then(|| Vec::from_iter(reasons).join("; "))
 }
 
 fn closed(ports: &[(NodeId, Port)]) -> Option<String> {
@@ -80,10 +84,14 @@ fn pressure(pressure: &Pressure, nodes: &[NodeId]) -> String {
     format!("{}{each} has {}", subject(nodes), parts.join(", and "))
 }
 
-fn logged(LogFact { level, text, nodes, count, first, follows, addresses }: &LogFact) -> String {
+fn logged(LogFact { kind, level, text, nodes, count, first, follows, addresses }: &LogFact) -> String {
     let verb = if *level == Level::Error { "logged" } else { "warned" };
     let times = if *count == 1 { String::new() } else { format!(" {count} times, first") };
-    let mark = follows.as_ref().map(|fault| format!(", after the test's fault at {}", seconds(fault.at)));
+    let mark = match kind {
+        Kind::OfAnyTest => Some(", perhaps for another test".to_owned()),
+        Kind::Deviant => Some(", during the set-up".to_owned()),
+        _ => follows.map(|at| format!(", after the test's fault at {}", seconds(at))),
+    };
     let owners: String = addresses.iter().map(|it| format!(" [{}]", address(it))).collect();
     let (mark, text) = (mark.unwrap_or_default(), sanitize::text(text));
     format!("{} {verb}{times} at {}{mark}: {}{owners}", subject(nodes), seconds(*first), sanitize::for_job(&text))
@@ -129,7 +137,11 @@ mod tests {
     }
 
     fn of_output(output: &[(u64, &str, &str)]) -> NodeFacts {
-        of_scene(&nodes().into_iter().map(Standing::of).collect::<Vec<_>>(), output, "")
+        of_scene(
+            &nodes().into_iter().map(|id| Standing { role: String::new(), ..Standing::of(id) }).collect::<Vec<_>>(),
+            output,
+            "",
+        )
     }
 
     fn of_scene(nodes: &[Standing], output: &[(u64, &str, &str)], message: &str) -> NodeFacts {
@@ -145,7 +157,7 @@ mod tests {
             },
         };
         let output = &output.iter().map(line).collect::<Vec<_>>();
-        NodeFacts::of(Scene { nodes, output, message, until: Duration::from_secs(9), bands: &[] })
+        NodeFacts::of(Scene { nodes, output, message, until: Duration::from_secs(9), ..Scene::default() })
     }
 
     fn sockets(used: u64, unaccepted: u64) -> Limits {
@@ -230,18 +242,18 @@ mod tests {
         nodes[1..3].iter_mut().for_each(|node| node.absence = Some("down: killed".to_owned()));
         nodes[2].stops.push(Duration::from_secs(4));
         let output = [
-            (0, "n3", "WARN slow"),
-            (0, "n3", "WARN slow"),
-            (1, "n1", "[peer] killed by `kill`"),
+            (1, "n3", "WARN slow"),
+            (1, "n3", "WARN slow"),
+            (2, "n1", "[peer] killed by `kill`"),
             (2, "n0", "ERROR link to peer lost port=28907"),
         ];
         let expected = [
+            "`nodes[3]` warned 2 times, first at 1.000s: slow",
             "`nodes[1]` and `nodes[2]` are down: killed",
             "nothing listens on the port \"rpc\" (28909) of `nodes[3]`",
-            "`nodes[3]` warned 2 times, first at 0.000s: slow",
-            "`nodes[0]` logged at 2.000s, after the test's fault at 1.000s: link to peer lost port=28907 \
+            "`nodes[0]` logged at 2.000s, after the test's fault at 2.000s: link to peer lost port=28907 \
                 [28907 is \"rpc\" of `nodes[1]`]",
-            "the test's last faults: `nodes[1]` killed by `kill` at 1.000s; `nodes[2]` stopped at 4.000s",
+            "the test's last faults: `nodes[1]` killed by `kill` at 2.000s; `nodes[2]` stopped at 4.000s",
             "in the failure, 127.0.0.1:28909 is \"rpc\" of `nodes[3]`",
         ];
         assert_eq!(lines(&of_scene(&nodes, &output, "127.0.0.1:28909: refused")), expected);

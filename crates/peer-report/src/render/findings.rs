@@ -9,11 +9,15 @@ use super::facts::{self, more_nodes};
 use super::waits;
 use crate::cause::evidence::{Call, Panic};
 use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
+use crate::cause::node_facts::Kind;
+use crate::foreign::titles::Work;
 
 #[cfg(test)]
 mod tests;
 
 const UNKNOWN: &str = "the cause is unknown";
+/// Marks a fact that begins a report.
+const UNPROVEN: &str = "unproven";
 
 /// Renders the first cause as the block of text that opens a report.
 pub(crate) fn block(cause: &FirstCause) -> String {
@@ -36,7 +40,10 @@ pub(crate) fn block(cause: &FirstCause) -> String {
             _ => counted(&after(&proofs, path), false),
         });
     }
-    let facts: Vec<String> = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).collect();
+    let mut facts = all_facts(cause);
+    if begins_with_fact(cause) {
+        parts.insert(0, format!("{UNPROVEN}: {}", std::mem::take(&mut facts).join("\n  ")));
+    }
     let candidates = cause.candidates.iter().map(|candidate| counted(candidate, true));
     let mut sections = [("facts about the nodes", facts), ("candidates", candidates.collect())]
         .into_iter()
@@ -45,7 +52,7 @@ pub(crate) fn block(cause: &FirstCause) -> String {
     // Say that the cause is unknown if there is no finding. Also say so if the first finding is an unanswered request,
     // because a reader could mistake that request for the cause. A finding that only gives the source location of a
     // call or of the test needs no such warning.
-    if matches!(cause.head(), None | Some(Finding::Request(_))) {
+    if !begins_with_fact(cause) && matches!(cause.head(), None | Some(Finding::Request(_))) {
         parts.push(match sections.next() {
             Some(first) => format!("{UNKNOWN}; {}", section(first)),
             None => format!("{UNKNOWN}: a healthy server can wait like this, too"),
@@ -62,10 +69,13 @@ pub(crate) fn is_one_event(cause: &FirstCause) -> bool {
 
 /// Renders the cause in one line. Returns `None` if there is no finding to show.
 pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
-    if cause.class() != Class::Proof && cause.facts.has_exhausted().is_some() {
-        return facts::lines(&cause.facts).into_iter().next();
+    if begins_with_fact(cause) {
+        return Some(format!("{UNPROVEN}: {}", all_facts(cause).first()?));
     }
     let line = match cause.head()? {
+        Finding::Request(Request { node, chain: Chain { end: End::Child(child), .. }, .. }) => {
+            format!("a request to {node} waited for {}", waits::child(child))
+        }
         Finding::Request(Request { node, chain: Chain { parties, end: End::Unaccepted(_) }, .. })
             if parties.is_empty() =>
         {
@@ -109,8 +119,31 @@ pub(crate) fn bystander(bystander: &Counted) -> String {
 
 /// Renders the first fact about the nodes, unless [`summary`] shows it.
 pub(crate) fn first_fact(cause: &FirstCause) -> Option<String> {
-    let first = facts::lines(&cause.facts).into_iter().chain(cause.missing.iter().map(missing)).next();
-    first.filter(|fact| summary(cause).as_ref() != Some(fact))
+    all_facts(cause).into_iter().next().filter(|_| has_notable_fact(cause) && !begins_with_fact(cause))
+}
+
+fn has_notable_fact(cause: &FirstCause) -> bool {
+    cause.facts.stand_out() || cause.missing.is_some()
+}
+
+/// Whether a fact says more than the first finding, which may show only that the test or a request has waited.
+fn begins_with_fact(cause: &FirstCause) -> bool {
+    let is_vague = match cause.head() {
+        None | Some(Finding::Test(_)) => true,
+        Some(head) if head.child().is_some() => false,
+        Some(Finding::Request(Request { chain, is_answered, .. })) if *is_answered || chain.parties.is_empty() => {
+            cause.facts.logs.shown.iter().any(|fact| fact.kind == Kind::New) || !cause.facts.sessions.is_empty()
+        }
+        Some(_) => cause.facts.sessions.iter().any(|it| Work::of(&it.title) == Work::WaitsForLock),
+    };
+    is_vague && has_notable_fact(cause) || cause.facts.has_exhausted().is_some()
+}
+
+fn all_facts(cause: &FirstCause) -> Vec<String> {
+    let mut all = facts::lines(&cause.facts);
+    let at = if cause.facts.stand_out() { all.len() } else { 0 };
+    all.splice(at..at, cause.missing.iter().map(missing));
+    all
 }
 
 fn counted(Counted { finding, others }: &Counted, with_time: bool) -> String {
@@ -163,12 +196,19 @@ fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, ..
     }
 }
 
-fn unanswered(Request { node, port, port_name, waited, ended, .. }: &Request) -> String {
+fn unanswered(Request { node, port, port_name, waited, ended, is_answered, chain, .. }: &Request) -> String {
     let port = port_name.as_ref().map_or_else(|| port.to_string(), |name| format!("{port}, {name:?}"));
     let until = ended.map(|ended| format!(", until {} before the failure", tenths(ended))).unwrap_or_default();
-    match waited {
+    let line = match waited {
+        Some(waited) if *is_answered => {
+            format!("a request to {node} (port {port}) was slow: it took more than {}", tenths(*waited))
+        }
         Some(waited) => format!("a request to {node} (port {port}) had no answer for {}{until}", tenths(*waited)),
         None => format!("a client of {node} (port {port}) may not have received an answer"),
+    };
+    match &chain.end {
+        End::Child(child) if !chain.parties.is_empty() => format!("{line}, behind `{}` in {}", child.title, child.node),
+        _ => line,
     }
 }
 

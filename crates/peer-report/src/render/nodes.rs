@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::fmt::Write;
 use std::time::Duration;
 
+use super::digest;
 use super::palette::Palette;
 use super::short_names::{ShortNames, local};
-use super::shortened;
 use crate::facts::description::Description;
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::log_lines::{Level, Logged};
@@ -27,7 +27,7 @@ pub struct Details<'a> {
     pub comments: Vec<String>,
     pub barriers: Vec<String>,
     pub output: &'a [Line],
-    /// Whether the report repeats output that was already shown live. Only the report in a bundle does.
+    /// Whether a whole report repeats output that was already shown live. Only the report in a bundle does.
     pub repeats: bool,
     /// When the attempt failed, counted from its start.
     pub failed_at: Option<Duration>,
@@ -55,7 +55,7 @@ impl<'a> Details<'a> {
 
     /// The output that the report shows.
     pub fn lines(&self) -> impl Iterator<Item = &'a Line> + use<'a> {
-        let repeats = self.repeats;
+        let repeats = self.repeats || self.is_brief;
         self.output.iter().filter(move |line| repeats || !line.is_shown)
     }
 
@@ -95,18 +95,28 @@ impl<'a> Details<'a> {
         self.band_list(&mut text);
         self.node_list(&self.attempt.nodes.own, "", palette, &mut text);
         self.node_list(&self.attempt.nodes.of_groups, " of its groups", palette, &mut text);
-        self.node_list(&self.attempt.nodes.shared, " of the whole executable", palette, &mut text);
+        self.node_list(&self.attempt.nodes.shared, " shared with other tests", palette, &mut text);
         text
     }
 
     fn band_list(&self, text: &mut String) {
         let most = if self.is_brief { BRIEF_BANDS } else { BANDS };
-        let _ = match self.attempt.bands.len() {
+        let (mut bands, all) = (Vec::from_iter(&self.attempt.bands), self.attempt.bands.len());
+        let period = self.attempt.period_of_violation().filter(|_| all > most);
+        if let Some(period) = &period {
+            bands.retain(|band| band.at <= *period.end());
+            // A fault may take effect later, so the last one before the period stays, too.
+            let last = bands.iter().map(|band| band.at + band.took).filter(|end| end < period.start()).max();
+            bands.retain(|band| Some(band.at + band.took) >= last);
+        }
+        let bands = &bands[bands.len().saturating_sub(most)..];
+        let _ = match bands.len() {
             0 => return,
-            all if all <= most => writeln!(text, "\nfaults:"),
-            all => writeln!(text, "\nthe last {most} of {all} faults:"),
+            count if count == all => writeln!(text, "\nfaults:"),
+            count if period.is_some() => writeln!(text, "\n{count} of {all} faults, before the wrong reply:"),
+            count => writeln!(text, "\nthe last {count} of {all} faults:"),
         };
-        for band in &self.attempt.bands[self.attempt.bands.len().saturating_sub(most)..] {
+        for band in bands {
             let end = if band.is_healed { seconds(band.at + band.took) } else { "the end".to_owned() };
             let _ = writeln!(text, "{:>9} to {end:<8} {}", seconds(band.at), band.text);
         }
@@ -135,6 +145,13 @@ impl<'a> Details<'a> {
         }
     }
 
+    /// The names of the nodes that went down by themselves.
+    fn dead_nodes(&self) -> Vec<&str> {
+        let exits = self.attempt.evidence.iter().flat_map(|evidence| &evidence.exits).map(|exit| &*exit.node.name);
+        let crashed = self.attempt.nodes.all().filter(|(node, _)| node.crash.is_some());
+        exits.chain(crashed.map(|(node, _)| &*node.id.name)).collect()
+    }
+
     /// Renders the output of all nodes.
     pub fn timeline(&self, palette: Palette) -> String {
         if self.lines().next().is_none() {
@@ -143,7 +160,12 @@ impl<'a> Details<'a> {
         let names = self.short_names();
         let of_nodes = self.lines().any(|line| !line.node.is_empty());
         let mut text = format!("\noutput of {}", if of_nodes { "all nodes" } else { "the test itself" });
-        let folded = if self.is_brief { shortened::output(self.lines(), self.failed_at) } else { Vec::new() };
+        let period = self.attempt.period_of_violation().filter(|_| self.is_brief);
+        let folded = match &period {
+            Some(period) => digest::of_period(self.output, period),
+            None if self.is_brief => digest::of_end(self.output, self.failed_at, &self.dead_nodes()),
+            None => Vec::new(),
+        };
         let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
         let _ = match self.lines().count() {
             _ if lines.is_empty() => return String::new(),
@@ -151,8 +173,9 @@ impl<'a> Details<'a> {
             all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
         };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
-        let mark = |at| format!("{} {}\n", time(at), palette.bad("---- the failure ----"));
-        let mut failed_at = self.failed_at;
+        let what = if period.is_some() { "---- the wrong reply ----" } else { "---- the failure ----" };
+        let mark = |at| format!("{} {}\n", time(at), palette.bad(what));
+        let mut failed_at = period.map(|period| *period.end()).or(self.failed_at);
         for line in lines {
             text.extend(failed_at.take_if(|at| *at < line.at).map(mark));
             let said = painted(line, palette);

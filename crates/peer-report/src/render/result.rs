@@ -132,7 +132,8 @@ impl<'a> Rendered<'a> {
         let bystander = || {
             self.diagnosis.bystanders.first().and_then(|it| Some(findings::bystander(it).lines().next()?.to_owned()))
         };
-        bystander().or_else(|| findings::first_fact(self.diagnosis.cause.as_ref()?))
+        let fact = bystander().or_else(|| findings::first_fact(self.diagnosis.cause.as_ref()?))?;
+        Some(self.last.labels.apply(&fact))
     }
 
     /// A text that is equal for failures with the same cause: the same source location in a node, or else the same

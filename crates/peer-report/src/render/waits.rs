@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party, WaitKind, WayOut};
+use peer_base::diag::hang::{Activity, Chain, Child, Cycle, End, Link, Party, WaitKind, WayOut};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::tenths;
 
@@ -13,7 +13,7 @@ const NAMES: usize = 5;
 /// Renders a wait chain: a thread or a task, followed by the threads and tasks that it waits for.
 pub(super) fn chain(chain: &Chain) -> String {
     let Some(first) = chain.parties.first() else { return String::new() };
-    let (kind, does) = (first.kind(), first.state.words());
+    let (kind, does) = (first.kind(), does(first));
     format!("{} has a {kind} that {does}, {}{}", first.node, first.trace.path(), steps(chain, 1))
 }
 
@@ -22,7 +22,7 @@ pub(super) fn chain(chain: &Chain) -> String {
 pub(super) fn steps(chain: &Chain, from: usize) -> String {
     let mut text = String::new();
     for (at, party) in chain.parties.iter().enumerate().skip(from) {
-        let (kind, does) = (party.kind(), party.state.words());
+        let (kind, does) = (party.kind(), does(party));
         let is_next_node = chain.parties[..at].last().is_none_or(|before| before.node != party.node);
         let who = if is_next_node { format!("a {kind} of {}", party.node) } else { format!("a {kind}") };
         let line = match party.link.filter(|link| at > 0 || *link == Link::Listener) {
@@ -37,7 +37,8 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         {
             write!(text, "\n  the chain is lost here: no thread or task was found that owes this reply")
         }
-        End::Unknown | End::Cycle => Ok(()),
+        End::Unknown | End::Cycle | End::Socket(_) => Ok(()),
+        End::Child(it) => write!(text, "\n  the connection leads to {}", child(it)),
         End::Unseen(_) if chain.parties.is_empty() => Ok(()),
         End::Loop => write!(text, "\n  the last thread or task waits for one of those above"),
         End::Unaccepted(node) => write!(text, "\n  {node} has not accepted the connection"),
@@ -55,6 +56,21 @@ pub(super) fn steps(chain: &Chain, from: usize) -> String {
         }
     };
     text
+}
+
+/// Says what a thread or a task was seen to do. A long computation cannot be told from an endless loop.
+fn does(party: &Party) -> String {
+    party.computed.map_or_else(|| party.state.words().to_owned(), |time| format!("has computed for {}", tenths(time)))
+}
+
+/// Names the node of a child process, with the titles of its processes.
+pub(super) fn child(Child { node, title, others }: &Child) -> String {
+    let others = Vec::from_iter(others.iter().map(|title| format!("`{title}`")));
+    match &others[..] {
+        [] => format!("{node}: `{title}`"),
+        [other] => format!("{node}: `{title}`; another of its processes is {other}"),
+        _ => format!("{node}: `{title}`; others of its processes are {}", list(&others)),
+    }
 }
 
 fn add(text: &mut String, line: &str, party: &Party) {

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::io::Write;
 use std::panic::{PanicHookInfo, set_hook, take_hook};
-use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Once, OnceLock};
 use std::thread::{self, ThreadId};
 use std::time::SystemTime;
 
@@ -102,6 +102,13 @@ pub fn record_panics(output: PanicOutput) {
     RECORDING.call_once(|| RecordingHook::install(output));
 }
 
+static AFTERWARDS: OnceLock<fn()> = OnceLock::new();
+
+/// Sets a function that a panicking thread calls once its panic is printed. Only the first call has an effect.
+pub fn after_printing(act: fn()) {
+    AFTERWARDS.get_or_init(|| act);
+}
+
 /// The panic hook that records panics. It wraps the previous hook.
 ///
 /// If the user's code sets another hook, this value is dropped. Its `Drop` then installs a new `RecordingHook` that
@@ -157,6 +164,7 @@ impl RecordingHook {
         } else if !(is_printed || self.is_default && is_kept) {
             (self.previous)(info);
         }
+        AFTERWARDS.get().inspect(|act| act());
     }
 }
 

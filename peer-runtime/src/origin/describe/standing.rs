@@ -8,7 +8,7 @@ use peer_report::facts::timeline::ActivityKind;
 use super::Snapshot;
 use crate::api::options::ReadyCondition;
 use crate::diag::state::PeerState;
-use crate::origin::address;
+use crate::origin::{address, nickname};
 
 impl Snapshot {
     /// Returns the peer's standing, without its limits. Times count from `since`.
@@ -19,8 +19,11 @@ impl Snapshot {
             state => Some(state.to_string()),
         };
         let boots = self.activities(since).into_iter().filter(|activity| activity.kind == ActivityKind::Boot);
+        let ready = self.peer.history.first_ready.lock().filter(|_| !self.peer.identity.is_tool());
         Standing {
             absence,
+            role: nickname::role(&self.peer.identity.options),
+            ready_at: ready.map(|at| at.saturating_duration_since(since)).unwrap_or_default(),
             ip: Some(address::ip(&self.peer)),
             ports: self.ports(),
             boots: boots.map(|boot| boot.at..boot.at + boot.took).collect(),

@@ -25,7 +25,7 @@ type Namespaces = BTreeMap<PathBuf, BTreeMap<u64, Listener>>;
 /// Every connection spends a moment in the queue of its listener, including the connection of a readiness probe. So if
 /// a queue is not empty, the server first gets its turn on a CPU, and then its listeners are read again.
 pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
-    let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid)).collect();
+    let trees: Vec<Vec<u32>> = pids.iter().map(|pid| tree(*pid, PROCESSES)).collect();
     let mut namespaces = Namespaces::new();
     let mut all: Vec<Limits> = trees.iter().map(|tree| of_tree(tree, &mut namespaces)).collect();
 
@@ -39,13 +39,14 @@ pub fn read_limits(pids: &[u32]) -> Vec<Limits> {
     all
 }
 
-fn tree(root: u32) -> Vec<u32> {
+/// Lists a process and its descendants, but at most `most` processes.
+pub(super) fn tree(root: u32, most: usize) -> Vec<u32> {
     let (mut all, mut next) = (vec![root], 0);
-    while let Some(&pid) = all.get(next).filter(|_| all.len() < PROCESSES) {
+    while let Some(&pid) = all.get(next).filter(|_| all.len() < most) {
         all.extend(listed_children(pid).unwrap_or_default());
         next += 1;
     }
-    all.truncate(PROCESSES);
+    all.truncate(most);
     all
 }
 

@@ -69,3 +69,7 @@ pub(crate) fn is_connected_to(_: &std::os::fd::OwnedFd, _: u32) -> io::Result<bo
 pub(crate) fn lacks_capability(_: &str) -> bool {
     false
 }
+
+pub fn read_processes(_: &[u32]) -> Vec<Vec<peer_report::facts::process::Process>> {
+    Vec::new()
+}

@@ -1,6 +1,5 @@
 //! The data that a scope records for its test's report, and the methods that read this data.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -16,6 +15,7 @@ use super::Scope;
 use crate::diag::fault_band::FaultBand;
 use crate::origin::{Peer, Snapshot};
 use crate::scope::panics::Panics;
+use crate::scope::shared_servers::SharedServers;
 use crate::util::bounded_log::BoundedLog;
 
 /// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
@@ -32,7 +32,7 @@ pub(super) struct Records {
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
     panics: Panics,
-    shared_directories: Mutex<Vec<PathBuf>>,
+    shared_servers: Mutex<SharedServers>,
     /// The names of the clusters that have begun to start.
     clusters: Mutex<Vec<String>>,
 }
@@ -44,7 +44,7 @@ impl Records {
             bands: Mutex::new(BoundedLog::new(BANDS)),
             attachments: Mutex::default(),
             panics: Panics::new(),
-            shared_directories: Mutex::default(),
+            shared_servers: Mutex::default(),
             clusters: Mutex::default(),
         }
     }
@@ -108,13 +108,20 @@ impl Scope {
         self.0.resources.priv_dir.keep();
     }
 
-    /// Records that the test uses shared servers of another process, which have this directory.
-    pub fn add_shared_directory(&self, directory: PathBuf) {
-        self.0.records.shared_directories.lock().push(directory);
+    pub fn add_shared_servers(&self, servers: SharedServers) {
+        self.0.records.shared_servers.lock().extend(servers);
     }
 
-    pub fn shared_directories(&self) -> BTreeSet<PathBuf> {
-        self.and_outer().flat_map(|scope| scope.0.records.shared_directories.lock().clone()).collect()
+    /// The shared servers of this scope and of its groups.
+    pub fn shared_servers(&self) -> SharedServers {
+        let mut all = SharedServers::default();
+        self.and_outer().for_each(|scope| all.extend(scope.0.records.shared_servers.lock().clone()));
+        all
+    }
+
+    /// Stops or resumes the live display of the peers' output. The output is kept in either case.
+    pub fn mute(&self, is_muted: bool) {
+        self.0.console.mute(is_muted);
     }
 
     pub fn comment(&self, text: String) {

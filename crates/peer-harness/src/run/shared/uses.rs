@@ -7,7 +7,7 @@ use std::time::{Instant, SystemTime};
 use peer_base::util::mutex::Mutex;
 use peer_report::facts::line::Line;
 use peer_report::report::Attempt;
-use peer_runtime::scope::{self, Scope};
+use peer_runtime::scope::{self, Scope, SharedServers};
 
 use super::client::Client;
 use super::wire::{Address, Checked, Reach, Request};
@@ -30,7 +30,11 @@ pub(crate) fn add(scope: &Scope, client: Arc<Client>) {
     if OF_SCOPES.lock().get(&id).is_some_and(|known| known.contains_key(&client.address)) {
         return;
     }
-    client.reach.directories.iter().for_each(|directory| scope.add_shared_directory(directory.clone()));
+    scope.add_shared_servers(SharedServers {
+        directories: client.reach.directories.iter().cloned().collect(),
+        processes: client.reach.processes.iter().map(|(name, pid)| (name.clone(), (*pid, Instant::now()))).collect(),
+        claims: Vec::new(),
+    });
     let inner = client.reach.functions.iter().map(|address| Arc::new(Client::unconnected(address.clone())));
     let mut new: Clients = inner.chain([Arc::clone(&client)]).map(|it| (it.address.clone(), it)).collect();
     OF_SCOPES.lock().entry(id).or_default().extend(new.clone());
@@ -68,6 +72,7 @@ pub(crate) fn forget_functions(scope: &Scope) {
 }
 
 pub(crate) fn claim(scope: &Scope, text: String) {
+    scope.add_shared_servers(SharedServers { claims: vec![text.clone()], ..SharedServers::default() });
     let request = Request::Claim { test: scope.name().to_owned(), text };
     of(scope).values().for_each(|client| _ = client.query::<()>(&request));
 }
@@ -79,8 +84,13 @@ pub(crate) fn has_any(scope: &Scope) -> bool {
 /// In a host whose hook or function has run in `scope`: leaves the functions that it has called to its own users.
 pub(crate) fn pass_on(scope: &Scope) -> Reach {
     UNCHECKED.lock().clear();
-    let directories = scope.directory().into_iter().chain(scope.shared_directories()).collect();
-    Reach { directories, functions: FUNCTIONS.lock().keys().cloned().collect() }
+    let SharedServers { directories, processes, .. } = scope.shared_servers();
+    let own = scope.peers().into_iter().filter_map(|peer| Some((peer.name().to_owned(), peer.local_pid()?)));
+    Reach {
+        directories: scope.directory().into_iter().chain(directories).collect(),
+        processes: own.chain(processes.into_iter().map(|(name, (pid, _))| (name, pid))).collect(),
+        functions: FUNCTIONS.lock().keys().cloned().collect(),
+    }
 }
 
 /// Like `scope::settle_test`, and also for the shared servers of the test.

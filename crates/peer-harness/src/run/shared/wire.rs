@@ -56,6 +56,8 @@ pub(crate) enum Request {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Reach {
     pub(crate) directories: Vec<PathBuf>,
+    /// The name and the process id of each server on this machine.
+    pub(crate) processes: Vec<(String, u32)>,
     /// The shared functions that it has called, directly or not.
     pub(crate) functions: Vec<Address>,
 }

@@ -7,7 +7,7 @@ use peer_base::util::{sort, truncate};
 
 use crate::facts::line::{Line, LineKind};
 use crate::foreign::log_groups::Sorted;
-use crate::foreign::log_lines::{Level, Logged};
+use crate::foreign::log_lines::{Level, Logged, structured};
 use crate::foreign::printed_panic::printed_location;
 
 /// A message with more bytes keeps only its beginning and its end.
@@ -58,12 +58,20 @@ impl<'a> Message<'a> {
 
     /// The message of the first line.
     pub fn text(&self) -> String {
-        let message = Logged::of(&self.lines[0].text).message;
-        if message.len() <= LONGEST {
-            return message;
-        }
-        // The reason often comes last, behind a list of fields.
-        let end = truncate::start(&message, message.len() - LONGEST / 2).len();
-        format!("{} .. {}", truncate::start(&message, LONGEST / 2), &message[end..])
+        shortened(Logged::of(&self.lines[0].text).message)
     }
+
+    /// Like [`text`](Self::text), but with the fields of a structured line.
+    pub(super) fn with_fields(&self) -> String {
+        structured(&self.lines[0].text).map_or_else(|| self.text(), |(_, text)| shortened(text))
+    }
+}
+
+fn shortened(message: String) -> String {
+    if message.len() <= LONGEST {
+        return message;
+    }
+    // The reason often comes last, behind a list of fields.
+    let end = truncate::start(&message, message.len() - LONGEST / 2).len();
+    format!("{} .. {}", truncate::start(&message, LONGEST / 2), &message[end..])
 }

@@ -24,7 +24,7 @@ enum Listed {
 }
 
 fn listed(evidence: &Evidence) -> Vec<Listed> {
-    let Diagnosis { cause, bystanders, asides } = rank(evidence);
+    let Diagnosis { cause, bystanders, asides, .. } = rank(evidence);
     let cause = cause.unwrap_or_default();
     let lines = |all: Vec<Counted>| all.into_iter().map(|it| it.finding.sites()[0].1.line);
     (lines(cause.proofs).map(Proof))
@@ -117,12 +117,14 @@ fn a_spinning_thread_is_a_bystander_unless_a_client_has_waited_for_it() {
     assert_eq!(listed(&evidence), [Proof(1)]);
 }
 
-/// A slow request that was answered would look the same.
 #[test]
-fn an_ended_request_is_an_aside() {
-    let handler = chain("b", 1, Activity::Waits(Some(WaitKind::Event)));
-    let requests = vec![Request { age: Some(Duration::from_secs(1)), ..request("b", handler) }];
-    assert_eq!(listed(&wrong_value(Hang { requests, ..Hang::default() })), [Aside(1)]);
+fn a_slow_request_is_a_path_unless_it_has_ended_long_ago() {
+    let of = |age| {
+        let handler = chain("b", 1, Activity::Waits(Some(WaitKind::Event)));
+        let requests = vec![Request { age: Some(Duration::from_secs(age)), ..request("b", handler) }];
+        listed(&wrong_value(Hang { requests, ..Hang::default() }))
+    };
+    assert_eq!([of(1), of(9)], [[Path(1)], [Aside(1)]]);
 }
 
 #[test]

@@ -166,7 +166,7 @@ fn a_spin_on_an_uninvolved_node_follows_the_failure() {
     assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (None, 1), "the failure is about another node");
     evidence.symptom.nodes.clear();
     evidence.hang.stalls[0].parties[0].is_thread = true;
-    let Diagnosis { cause, bystanders, asides } = rank(&evidence);
+    let Diagnosis { cause, bystanders, asides, .. } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.symptom.nodes.push(NodeId::named("b"));
     assert_eq!((head(&evidence), rank(&evidence).bystanders.len()), (Some((Class::Proof, 1)), 0));
@@ -176,7 +176,7 @@ fn a_spin_on_an_uninvolved_node_follows_the_failure() {
 fn a_panic_before_many_replies_explains_a_time_out_but_no_wrong_result() {
     let old = Panic { replies: 24, ..panic("a", 1, 12, Role::Original) };
     let mut evidence = Evidence { panics: vec![old.clone()], ..Evidence::default() };
-    let Diagnosis { cause, bystanders, asides } = rank(&evidence);
+    let Diagnosis { cause, bystanders, asides, .. } = rank(&evidence);
     assert_eq!((cause, bystanders.len(), asides.len()), (None, 1, 0));
     evidence.panics.push(panic("a", 2, 0, Role::Consequence));
     assert_eq!(head(&evidence), Some((Class::Proof, 1)));

@@ -15,6 +15,10 @@ const LEVEL_FIELDS: [&str; 8] = ["level", "lvl", "severity", "levelname", "log.l
 const MESSAGE_FIELDS: [&str; 4] = ["message", "msg", "@message", "event"];
 const ERROR_FIELDS: [&str; 2] = ["error", "err"];
 
+/// The fields that a report leaves out, because they say when or where a line was written.
+const HEADER_FIELDS: [&str; 11] =
+    ["time", "timestamp", "@timestamp", "ts", "asctime", "$date", "target", "caller", "hostname", "pid", "v"];
+
 /// The level that a logger has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Written {
@@ -61,7 +65,8 @@ impl Written {
             "50" | "60" => Some(Self::Error),
             "40" => Some(Self::Warning),
             "10" | "20" | "30" => Some(Self::Info),
-            name => Self::named(name).or_else(|| Self::of_letter(name)),
+            // Go's slog writes the levels between the named ones as `ERROR+4`.
+            name => Self::named(name.split(['+', '-']).next()?).or_else(|| Self::of_letter(name)),
         }
     }
 
@@ -69,6 +74,14 @@ impl Written {
     fn of_word(Token { text, before, after, is_in_brackets, .. }: Token<'_>) -> Option<(Self, usize)> {
         // Erlang writes `=ERROR REPORT====`.
         let bare = text.trim_start_matches('=');
+        // Python's formats may join their parts with colons, as in `10:00:00,123:kv:ERROR:no quorum`.
+        let is_level = |rest: &&str| {
+            let name = rest.split_once(':').map_or("", |(name, _)| name);
+            name.bytes().all(|byte| byte.is_ascii_uppercase()) && Self::named(name).is_some()
+        };
+        let parts =
+            bare.match_indices(':').filter(|(at, _)| !bare[..*at].ends_with(':')).map(|(at, _)| &bare[at + 1..]);
+        let bare = [bare].into_iter().chain(parts).find(is_level).unwrap_or(bare);
         let (name, rest) = bare.split_at(bare.bytes().take_while(u8::is_ascii_alphabetic).count());
         let follows_time = || !is_in_brackets && before.trim_end().ends_with(|c: char| c.is_ascii_digit());
         let is_date = || matches!(rest.len(), 4 | 8) && rest.bytes().all(|byte| byte.is_ascii_digit());
@@ -101,11 +114,7 @@ pub(super) struct LogEntry<'a> {
 
 impl<'a> LogEntry<'a> {
     pub(super) fn of(line: &'a str) -> Self {
-        // An indented line continues the previous one, as the source lines in a traceback do. The exception is
-        // `tracing`, which pads its level names with leading spaces.
-        if line.starts_with([' ', '\t'])
-            && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
-        {
+        if is_continuation(line) {
             return Self { level: Some(Written::Info), message: line, error: None };
         }
         let (mut words, mut has_number, mut has_name) = (0, false, false);
@@ -137,6 +146,32 @@ impl<'a> LogEntry<'a> {
     }
 }
 
+/// An indented line continues the previous one, as the source lines in a traceback do. The exception is `tracing`, which
+/// pads its level names with leading spaces.
+pub(super) fn is_continuation(line: &str) -> bool {
+    line.starts_with([' ', '\t'])
+        && !line.trim_start().starts_with(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit())
+}
+
+pub(super) fn structured(line: &str) -> Option<(String, String)> {
+    Tokens::of(line).next()?.name?;
+    let mut fields = Vec::from_iter(Tokens::of(line).filter(|token| !token.text.is_empty()));
+    let mut take = |names: &[&str]| {
+        let at = names.iter().find_map(|name| fields.iter().position(|field| field.name == Some(name)))?;
+        Some(fields.remove(at).text)
+    };
+    let (level, mut text) = (take(&LEVEL_FIELDS)?, take(&MESSAGE_FIELDS)?.to_owned());
+    text.extend(take(&ERROR_FIELDS).map(|error| format!(": {error}")));
+    for Token { name, text: value, .. } in fields {
+        match name {
+            Some(name) if HEADER_FIELDS.contains(&name) => {}
+            Some(name) => text.extend([" ", name, "=", value]),
+            None => text.extend([" ", value]),
+        }
+    }
+    Some((level.to_uppercase(), text.replace("\\\"", "\"")))
+}
+
 fn is_json(line: &str) -> bool {
     line.starts_with("{\"") || line.starts_with("{ \"")
 }
@@ -147,7 +182,8 @@ fn is_label(Token { text, after, is_in_brackets, .. }: Token<'_>, follows_number
     let is_abbreviation =
         is_beside_number && text.len() <= "CEST".len() && text.starts_with(|c: char| c.is_ascii_uppercase());
     let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
-    is_in_brackets || has_digit || is_abbreviation || text.starts_with('-') || text.ends_with(':')
+    let is_column = [" - ", " | ", " : "].iter().any(|separator| after.starts_with(separator));
+    is_in_brackets || has_digit || is_abbreviation || is_column || text.starts_with('-') || text.ends_with(':')
 }
 
 /// Removes the date and the time from the beginning of a line.
@@ -160,7 +196,11 @@ pub fn without_time(line: &str) -> &str {
     match line.split_once([' ', '\t']) {
         Some((word, rest)) if is_stamp(word) && word.contains(|c: char| c.is_ascii_digit()) => {
             let rest = rest.trim_start();
-            rest.split_once([' ', '\t']).filter(|(time, _)| is_stamp(time)).map_or(rest, |(_, rest)| rest.trim_start())
+            let rest = rest
+                .split_once([' ', '\t'])
+                .filter(|(time, _)| is_stamp(time))
+                .map_or(rest, |(_, rest)| rest.trim_start());
+            ["UTC ", "GMT "].iter().find_map(|zone| rest.strip_prefix(zone)).unwrap_or(rest)
         }
         _ => line,
     }

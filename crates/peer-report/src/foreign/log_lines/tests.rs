@@ -55,6 +55,10 @@ const ERRORS: &[(&str, &str)] = &[
     // Python
     ("ERROR:root:no quorum", "root:no quorum"),
     ("2026-12-26 13:20:20,123 - server - CRITICAL - no quorum", "no quorum"),
+    ("kv.store - ERROR - no quorum", "no quorum"),
+    ("MainThread | kv | ERROR | no quorum", "no quorum"),
+    ("10:00:00,123:ERROR:no quorum", "no quorum"),
+    ("2026-12-26 10:00:00,123:kv.store:ERROR:no quorum", "no quorum"),
     ("KeyError: 'rows'", "KeyError: 'rows'"),
     // Java
     ("13:20:20.123 [main] ERROR org.kv.Server - no quorum", "org.kv.Server - no quorum"),
@@ -66,6 +70,7 @@ const ERRORS: &[(&str, &str)] = &[
     ("Caused by: java.lang.ClassNotFoundException: Nope", "Caused by: java.lang.ClassNotFoundException: Nope"),
     (r#"Exception in thread "main" java.io.EOFException"#, r#"Exception in thread "main" java.io.EOFException"#),
     // Go
+    (r#"time=2026-12-26T10:00:00Z level=ERROR+4 msg="no quorum""#, "no quorum"),
     ("panic: runtime error: index out of range [5]", "runtime error: index out of range [5]"),
     ("fatal error: concurrent map writes", "fatal error: concurrent map writes"),
     ("2026/12/26 13:20:20 accept tcp [::]:80: too many open files", "accept tcp [::]:80: too many open files"),
@@ -80,6 +85,10 @@ const ERRORS: &[(&str, &str)] = &[
 const OTHERS: &[&str] = &[
     "",
     "0 errors",
+    "kv.store - INFO - failed to find a cache",
+    "10:00:00,123:INFO:failed to find a cache",
+    r#"level=DEBUG-4 msg="failed to find a cache""#,
+    "Level::ERROR: 0",
     "<!-- a < b and [error] is a tag",
     "no ERROR so far",
     "No ERROR so far",
@@ -154,4 +163,16 @@ fn times_ports_and_ids_do_not_change_the_pattern() {
     let lost = pattern("lost 127.0.0.1:7001 after 1.5s, request 6f1c2a9e-beef-4c1d-9a2b-3e5f7a8b9c0d");
     assert_eq!(lost, pattern("lost [::1]:45002 after 20ms, request 00d1f3aa-12ab-4fff-8000-abcdefabcdef"));
     assert_ne!(lost, pattern("found 127.0.0.1:7001 after 1.5s, request 7"));
+}
+
+#[test]
+fn a_structured_line_is_its_message_and_its_fields() {
+    let line = r#"{"timestamp":"13:20","level":"warn","fields":{"job":7,"message":"failed","error":"no \"tea\""}}"#;
+    assert_eq!(structured(line), Some(("WARN".to_owned(), r#"failed: no "tea" job=7"#.to_owned())));
+    assert_eq!(structured("INFO set level=3 msg=4"), None);
+}
+
+#[test]
+fn a_time_goes_with_its_zone() {
+    assert_eq!(without_time("2026-12-26 13:31:59.611 UTC [704] LOG:  up"), "[704] LOG:  up");
 }

@@ -31,7 +31,7 @@ fn a_block_without_a_proof_says_that_the_cause_is_unknown() {
     assert_eq!(block(&cause), format!("the cause is unknown; candidates:\n  {suspected}"));
     assert_eq!(
         block(&FirstCause { missing: Some(lost_task()), ..cause }),
-        format!("the cause is unknown; facts about the nodes:\n  {fact}\ncandidates:\n  {suspected}")
+        format!("unproven: {fact}\ncandidates:\n  {suspected}")
     );
 }
 

@@ -1,0 +1,38 @@
+//! What the kernel shows of the peers of a failed test, whatever program they run.
+
+use std::collections::HashMap;
+
+use peer_report::facts::limits::Limits;
+use peer_report::facts::process::Process;
+use peer_runtime::origin::Snapshot;
+use peer_runtime::os;
+use peer_runtime::scope::Scope;
+
+/// Both maps have the names of the peers that run on this machine as their keys.
+#[derive(Clone, Default)]
+pub(crate) struct Readings {
+    /// Only of the peers of the test and of its groups.
+    pub(super) limits: HashMap<String, Limits>,
+    pub(super) processes: HashMap<String, Vec<Process>>,
+}
+
+impl Readings {
+    /// Call it before anything stops the peers.
+    pub(super) fn of(scope: &Scope) -> Self {
+        let own: Vec<Snapshot> = scope.and_outer().flat_map(Scope::peers).collect();
+        let hosted = scope.shared_servers().processes.into_iter().map(|(name, (pid, _))| (name, pid));
+        let named = |peer: &Snapshot| Some((peer.name().to_owned(), peer.local_pid()?));
+        let (names, pids): (Vec<_>, Vec<_>) =
+            hosted.chain(scope.shared_peers().iter().chain(&own).filter_map(named)).unzip();
+        Self { processes: names.into_iter().zip(os::read_processes(&pids)).collect(), limits: limits(&own) }
+    }
+}
+
+fn limits(peers: &[Snapshot]) -> HashMap<String, Limits> {
+    let (peers, pids): (Vec<_>, Vec<_>) = peers.iter().filter_map(|it| Some((it, it.local_pid()?))).unzip();
+    let with_ports = |((peer, pid), limits): ((&Snapshot, &u32), Limits)| {
+        let open_ports = if peer.ports().is_empty() { None } else { os::read_open_ports(*pid) };
+        (peer.name().to_owned(), Limits { open_ports, ..limits })
+    };
+    peers.into_iter().zip(&pids).zip(os::read_limits(&pids)).map(with_ports).collect()
+}

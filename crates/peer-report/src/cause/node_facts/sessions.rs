@@ -1,0 +1,136 @@
+//! Follows connections into the processes of any program, and finds those that work for the test.
+//!
+//! Every process of the test's own nodes does. A process of a shared node does if one of the test's own nodes is
+//! connected to it, or if its title has a text that the test has claimed, such as the name of its database.
+
+use std::net::SocketAddr;
+
+use peer_base::diag::hang::{Child, End};
+use peer_base::util::{sanitize, sort, truncate};
+
+use crate::facts::process::Process;
+use crate::facts::standing::Standing;
+use crate::foreign::titles::{self, Work};
+
+/// The maximum length of a title, in bytes.
+const LONGEST: usize = 80;
+
+#[derive(Clone, Copy)]
+pub(in crate::cause) struct Sessions<'a> {
+    pub(in crate::cause) nodes: &'a [Standing],
+    pub(in crate::cause) claims: &'a [String],
+}
+
+impl<'a> Sessions<'a> {
+    /// Continues a chain that ends at a socket, if a node has the other end.
+    pub(in crate::cause) fn follow(self, end: &mut End) {
+        let End::Socket([local, remote]) = *end else { return };
+        for node in self.nodes {
+            // A parent may keep the socket that it has passed on to its child.
+            match node.processes.iter().rposition(|process| process.connections.contains(&[remote, local])) {
+                None => {}
+                Some(0) => *end = End::Unseen(node.id.clone()),
+                Some(at) => *end = End::Child(self.child(node, &node.processes[at])),
+            }
+        }
+    }
+
+    /// Returns for each database the most notable of its sessions that is doing at least `least`.
+    pub(in crate::cause) fn notable(self, least: Work) -> Vec<Child> {
+        let of_node = |node| {
+            let sessions = self.of_test(node).filter_map(|it| Some((Work::of(titles::state(&it.title)?), it)));
+            Some(self.child(node, sessions.filter(|(work, _)| *work <= least).min_by_key(|(work, _)| *work)?.1))
+        };
+        self.nodes.iter().filter_map(of_node).collect()
+    }
+
+    /// The texts by which a line of a shared node shows that it is about the test: a claim, the id of a process that
+    /// serves no other client, or the address of a client.
+    pub(super) fn marks(self, node: &'a Standing) -> Vec<String> {
+        let pids = self.of_test(node).filter(|it| it.connections.len() == 1).map(|it| format!("[{}]", it.pid));
+        let connections = node.processes.iter().flat_map(|it| &it.connections).filter(|it| self.is_of_test(**it));
+        self.claims.iter().cloned().chain(pids).chain(connections.map(|[_, client]| client.to_string())).collect()
+    }
+
+    fn child(self, node: &'a Standing, process: &Process) -> Child {
+        let is_session = |it: &&Process| !it.connections.is_empty() || titles::state(&it.title).is_some();
+        let (title, mut others) = (shown(process), Vec::from_iter(self.of_test(node).filter(is_session).map(shown)));
+        others.retain(|other| *other != title && Work::of(other) != Work::Idle);
+        sort::by_key(&mut others, |other| (Work::of(other), other.clone()));
+        others.dedup();
+        Child { node: node.id.clone(), title, others }
+    }
+
+    /// The child processes of `node` that work for the test.
+    fn of_test(self, node: &'a Standing) -> impl Iterator<Item = &'a Process> {
+        node.processes.iter().skip(1).filter(move |process| {
+            !node.is_shared
+                || self.claims.iter().any(|text| process.title.contains(text))
+                || process.connections.iter().any(|connection| self.is_of_test(*connection))
+        })
+    }
+
+    fn is_of_test(self, [local, remote]: [SocketAddr; 2]) -> bool {
+        let mut own = self.nodes.iter().filter(|node| !node.is_shared).flat_map(|node| &node.processes);
+        own.any(|process| process.connections.contains(&[remote, local]))
+    }
+}
+
+fn shown(Process { title, .. }: &Process) -> String {
+    let title = sanitize::without_cookies(titles::state(title).unwrap_or(title));
+    truncate::start(&title, LONGEST).replace(char::is_control, " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use peer_base::diag::node_id::NodeId;
+
+    use super::*;
+
+    fn connection(local: u16, remote: u16) -> [SocketAddr; 2] {
+        [local, remote].map(|port| ([127, 0, 0, 1], port).into())
+    }
+
+    /// The API is connected to the first of four backends.
+    fn nodes(is_shared: bool) -> [Standing; 2] {
+        let root = |connections| Process { pid: 99, title: String::new(), connections };
+        let states = [("a", "UPDATE waiting"), ("mine", "idle in transaction"), ("mine", "idle"), ("other", "COPY")];
+        let backends = (1..).zip(states).map(|(port, (database, state)): (u16, _)| Process {
+            pid: port.into(),
+            title: format!("postgres: me {database} 127.0.0.1({port}) {state}"),
+            connections: vec![connection(5432, port)],
+        });
+        let processes = [root(Vec::new())].into_iter().chain(backends).collect();
+        [
+            Standing { processes: vec![root(vec![connection(1, 5432)])], ..Standing::of(NodeId::named("api")) },
+            Standing { processes, is_shared, ..Standing::of(NodeId::named("db")) },
+        ]
+    }
+
+    #[test]
+    fn a_connection_leads_to_a_child_and_shows_only_the_sessions_of_the_test() {
+        for (is_shared, others) in [(true, &["idle in transaction"][..]), (false, &["idle in transaction", "COPY"])] {
+            let (sessions, mut end) =
+                (Sessions { nodes: &nodes(is_shared), claims: &["mine".to_owned()] }, End::Socket(connection(1, 5432)));
+            sessions.follow(&mut end);
+            let End::Child(child) = end else { panic!("{end:?}") };
+            assert_eq!(child.title, "UPDATE waiting");
+            assert_eq!(child.others, others);
+            assert_eq!(sessions.notable(Work::KeepsTransaction), [child]);
+        }
+    }
+
+    #[test]
+    fn the_lock_of_a_neighbour_is_no_fact() {
+        assert_eq!(
+            Sessions { nodes: &nodes(true)[1..], claims: &["other".to_owned()] }.notable(Work::KeepsTransaction),
+            []
+        );
+    }
+
+    #[test]
+    fn a_connection_marks_the_lines_of_its_process() {
+        let nodes = nodes(true);
+        assert_eq!(Sessions { nodes: &nodes, claims: &[] }.marks(&nodes[1]), ["[1]", "127.0.0.1:1"]);
+    }
+}
