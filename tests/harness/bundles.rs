@@ -74,7 +74,7 @@ fn output_that_was_shown_live_is_in_the_bundle_too() {
         command.args(["--include-ignored", "--exact", "cases::fails_at_question_mark", "--nocapture"]);
         let ran = run(command.env("PEER_DUMP_DIR", folder.path("dumps"))).failed();
         let (text, printed) = (ran.text(), "hello from a node: before the question mark");
-        assert_eq!(text.matches(printed).count(), 1, "{text}");
+        assert_eq!(text.matches(printed).count(), 2, "live, and among the last lines of the report: {text}");
         let [(bundle, _)] = bundles(&folder);
         for file in ["index.html", "report.txt"] {
             says(fs::read_to_string(bundle.join(file)).unwrap(), &[printed]);

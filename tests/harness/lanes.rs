@@ -38,11 +38,11 @@ fn a_node_has_the_label_of_the_source_also_after_a_restart() {
         let (ran, summary, _) = fail(target, &[]);
         let field =
             |name: &str| summary["nodes"].as_array().unwrap().iter().map(|node| node[name].clone()).collect::<Vec<_>>();
-        assert_eq!(json!(field("label")), json!(["cluster[0]", "cluster[1]", null]));
-        assert_eq!(json!(field("short_name")), json!(["cluster[0]", "cluster[1]", "…s_and_polls-3"]));
+        assert_eq!(json!(field("label")), json!(["cluster[0]", "cluster[1]", "node"]));
+        assert_eq!(json!(field("short_name")), json!(["cluster[0]", "cluster[1]", "node"]));
         let name = summary["nodes"][1]["name"].as_str().unwrap();
         says(&summary["headline"], &["`cluster[1]`"]);
-        ran.says(&[&format!("\ncluster[1] {name} "), "s cluster[1]     | 2026", "s …s_and_polls-3 | stopping"]);
+        ran.says(&[&format!("\ncluster[1] {name} "), "s cluster[1] | 2026", "s node       | stopping"]);
         assert_eq!(ran.text().matches(name).count(), 1, "{}", ran.text());
     }
 }

@@ -41,13 +41,19 @@ function repeats() {
   return { folded, unfolded: shown().length, drawn: all("svg .warning").length > 0 };
 }
 
+const service = () => ({
+  lanes: lanes().lanes,
+  warnings: texts("#lines .warning span:last-child"),
+  rows: all("#files > table tr, #files > details").length,
+});
+
 const index = () => ({
   totals: texts(".badge"),
   facts: texts("p")[0],
   cut: all("#results pre").filter(text => text.scrollWidth > text.clientWidth).length,
   groups: texts(".same"),
   grouped: texts(".grouped a"),
-  details: texts("#results pre + pre:not(:empty)"),
+  details: texts("#results pre:not(:empty)"),
 });
 
-Object.assign(globalThis, { bundle, lanes, repeats, index });
+Object.assign(globalThis, { bundle, lanes, repeats, service, index });

@@ -71,7 +71,7 @@ async fn the_page_has_the_lane_of_the_test_and_blames_only_with_proof() {
     let connection = json!({ "at": 0.0, "took": 0.001, "kind": "connection", "node": "", "text": library });
     edit(&page, "timeline", |events| format!("{connection}\n{events}"));
     let found = inspect(&page, "lanes", false);
-    assert_eq!(found["lanes"], json!(["test", "cluster[0]", "cluster[1]", "…s_and_polls-3"]));
+    assert_eq!(found["lanes"], json!(["test", "cluster[0]", "cluster[1]", "node"]));
     assert_eq!(found["errors"], json!(["ERROR from a helper", "ERROR kv: no quorum"]));
     assert_eq!(found["connections"], json!(["read at std/src/net/tcp.rs:1 · 1.0 ms"]));
     assert_eq!(found["drawn"], json!({ "errors": 2, "connections": 1 }));
@@ -136,5 +136,5 @@ async fn the_pages_fold_warnings_and_group_equal_causes() {
     let index = inspect(&bundle.join("../../index.html"), "index", false);
     assert_eq!(index["groups"], json!(["2 tests with the same cause"]));
     assert_eq!(index["grouped"], json!(["pages::driven_storm_1", "pages::driven_storm_3"]));
-    has_line(&index["details"].to_string(), &["`nodes[0]`", "9 times", "was refused"]);
+    has_line(&index["details"].to_string(), &["unproven: `nodes[0]`", "9 times", "was refused"]);
 }

@@ -6,6 +6,7 @@ mod existing;
 mod faults;
 mod machines;
 mod redis;
+mod reports;
 mod storms;
 
 use std::path::PathBuf;

@@ -176,7 +176,7 @@ pub(super) fn watch() {
         client::run_by(std::os::unix::process::parent_id());
         ending::arm();
         failure::observe(settle);
-        panic::after_printing(report::print_own_postponed);
+        panic::after_printing(report::print_postponed);
         failure::read_when_printed(printed_failure);
     });
     // A thread that is panicking cannot change the panic hook.

@@ -21,12 +21,16 @@ pub(super) fn program(options: &StartOptions) -> Option<String> {
     Some(file.to_string_lossy().replace(|c: char| c == '`' || c.is_control(), "?"))
 }
 
-/// Returns a text that is equal for peers that run the same program. It includes the first argument that is no flag, which
+/// Returns a text that is equal for peers that run the same program. It includes the first argument that is no option, which
 /// may be a script or a subcommand.
 pub(super) fn role(options: &StartOptions) -> String {
     let words = options.program.iter().chain(&options.exec).flat_map(|it| &it.args).chain(&options.args);
-    let first = words.map(|word| word.to_string_lossy()).find(|word| !word.starts_with('-')).unwrap_or_default();
-    format!("{} {}", program(options).unwrap_or_default(), first.replace(char::is_numeric, ""))
+    let mut follows_option = false;
+    let first = words.filter_map(|word| word.to_str()).find(|word| {
+        let is_value = std::mem::replace(&mut follows_option, word.starts_with("--") && !word.contains('='));
+        !is_value && !word.starts_with('-')
+    });
+    format!("{} {}", program(options).unwrap_or_default(), first.unwrap_or_default().replace(char::is_numeric, ""))
 }
 
 #[cfg(test)]
@@ -45,6 +49,7 @@ mod tests {
     fn scripts_are_different_programs_and_ports_are_not() {
         let of = |args: [&str; 2]| role(&StartOptions::new().program("python3").args(args));
         assert_ne!(of(["-u", "api.py"]), of(["-u", "worker.py"]));
-        assert_eq!(of(["--port", "7001"]), of(["--port", "7002"]));
+        assert_eq!(of(["-p", "7001"]), of(["-p", "7002"]));
+        assert_eq!(of(["--name", "alpha"]), of(["--name", "beta"]));
     }
 }

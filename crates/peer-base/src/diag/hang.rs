@@ -135,6 +135,8 @@ pub struct Child {
     pub node: NodeId,
     /// What the title of the process says.
     pub title: String,
+    /// Whether the title is known to name work in progress, such as a statement. Otherwise it may be a command line.
+    pub is_busy: bool,
     /// The different titles of the node's other processes that work for the test.
     pub others: Vec<String>,
 }

@@ -137,7 +137,15 @@ impl AttemptOutcome {
             request.port_name = ports.find(|port| port.number == request.port).and_then(|port| port.name.clone());
         }
         let message = problem.as_ref().map_or("", Problem::message);
-        evidence.add_facts(Scene { nodes: &nodes, output, bands: &peers.bands, claims, message, until });
+        evidence.add_facts(Scene {
+            nodes: &nodes,
+            output,
+            bands: &peers.bands,
+            claims,
+            connections: &peers.readings.connections,
+            message,
+            until,
+        });
     }
 
     /// The time of the failure or of the first snapshot. After a timeout, the recorded failure time is too late, because

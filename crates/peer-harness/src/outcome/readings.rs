@@ -1,6 +1,7 @@
 //! What the kernel shows of the peers of a failed test, whatever program they run.
 
 use std::collections::HashMap;
+use std::net::SocketAddr;
 
 use peer_report::facts::limits::Limits;
 use peer_report::facts::process::Process;
@@ -8,12 +9,16 @@ use peer_runtime::origin::Snapshot;
 use peer_runtime::os;
 use peer_runtime::scope::Scope;
 
+use crate::selection::Selection;
+
 /// Both maps have the names of the peers that run on this machine as their keys.
 #[derive(Clone, Default)]
 pub(crate) struct Readings {
     /// Only of the peers of the test and of its groups.
     pub(super) limits: HashMap<String, Limits>,
     pub(super) processes: HashMap<String, Vec<Process>>,
+    /// The TCP connections of this process, if they all belong to the test and may lead to a shared server.
+    pub(super) connections: Vec<[SocketAddr; 2]>,
 }
 
 impl Readings {
@@ -24,7 +29,13 @@ impl Readings {
         let named = |peer: &Snapshot| Some((peer.name().to_owned(), peer.local_pid()?));
         let (names, pids): (Vec<_>, Vec<_>) =
             hosted.chain(scope.shared_peers().iter().chain(&own).filter_map(named)).unzip();
-        Self { processes: names.into_iter().zip(os::read_processes(&pids)).collect(), limits: limits(&own) }
+        let needs_own = Selection::own().is_one_test() && !scope.shared_servers().processes.is_empty();
+        let this = os::read_processes(needs_own.then(std::process::id).as_slice()).into_iter().flatten().next();
+        Self {
+            connections: this.map(|it| it.connections).unwrap_or_default(),
+            processes: names.into_iter().zip(os::read_processes(&pids)).collect(),
+            limits: limits(&own),
+        }
     }
 }
 

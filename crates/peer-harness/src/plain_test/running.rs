@@ -46,6 +46,8 @@ struct State {
     of_threads: usize,
     /// The test's most recent failure, if it has not been reported yet.
     unreported: Option<Problem>,
+    /// Whether the error that the test has returned is reported.
+    has_returned: bool,
     forwarded: Option<Forwarded>,
     watchers: Option<(Watch, Alarm)>,
 }
@@ -140,6 +142,11 @@ impl PlainTest {
             state.unreported = Some(problem);
             return None;
         }
+        // One error may contain several failures.
+        if std::mem::replace(&mut state.has_returned, true) {
+            return None;
+        }
+        state.unreported = None;
         self.scope.mute(true);
         let report = self.report(problem)?;
         let text = format!("\n{}", report.set_apart());

@@ -104,15 +104,9 @@ impl PlainReport {
 }
 
 /// Prints the report of the calling thread's panic.
-pub(crate) fn print_own_postponed() {
+pub(crate) fn print_postponed() {
     let own = Vec::from_iter(POSTPONED.lock().extract_if(.., |(id, _)| *id == thread::current().id()));
     own.iter().for_each(|(_, text)| print_captured(text));
-}
-
-/// Prints the reports that are left because a panic hook of the user has called `exit`.
-pub(crate) fn print_all_postponed() {
-    let all = std::mem::take(&mut *POSTPONED.lock());
-    all.iter().for_each(|(_, text)| plain::print(text));
 }
 
 /// Prints the lines of peers that were held back from the live output, because their test has passed after all.

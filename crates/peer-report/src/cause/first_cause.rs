@@ -121,10 +121,10 @@ impl Finding {
         }
     }
 
-    /// The child process at which the chain of a request or a call ends.
+    /// The busy child process at which the chain of a request or a call ends.
     pub(crate) fn child(&self) -> Option<&Child> {
         let (Self::Request(Request { chain, .. }) | Self::Call(Call { chain, .. })) = self else { return None };
-        if let End::Child(child) = &chain.end { Some(child) } else { None }
+        if let End::Child(child) = &chain.end { Some(child).filter(|child| child.is_busy) } else { None }
     }
 
     /// The threads and tasks that the finding lists besides its chain or cycle.

@@ -17,6 +17,7 @@ mod messages;
 mod pressure;
 mod sessions;
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use peer_base::diag::hang::Child;
@@ -45,6 +46,8 @@ pub struct Scene<'a> {
     pub bands: &'a [BandSpan],
     /// The texts that mark the test's own lines in the output of shared nodes.
     pub claims: &'a [String],
+    /// The TCP connections of the test's own process, if that runs no other test.
+    pub connections: &'a [[SocketAddr; 2]],
     /// The failure message, and the time of the failure.
     pub message: &'a str,
     pub until: Duration,
@@ -70,7 +73,7 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
-    pub fn of(Scene { nodes, output, bands, claims, message, until }: Scene<'_>) -> Self {
+    pub fn of(Scene { nodes, output, bands, claims, connections, message, until }: Scene<'_>) -> Self {
         let mut faults = faults::all(nodes, output, bands, until);
         let closed = nodes.iter().flat_map(|node| node.closed_ports().map(|port| (node.id.clone(), port.clone())));
         Self {
@@ -78,7 +81,7 @@ impl NodeFacts {
             absent: nodes.iter().filter_map(|node| Some((node.id.clone(), node.absence.clone()?))).collect(),
             closed: closed.collect(),
             sessions: Vec::new(),
-            logs: LogFacts::of(Sessions { nodes, claims }, output, &faults, until),
+            logs: LogFacts::of(Sessions { nodes, claims, connections }, output, &faults, until),
             faults: faults.split_off(faults.len().saturating_sub(FAULTS)),
             addresses: addresses::find(message, nodes),
         }
@@ -92,7 +95,7 @@ impl NodeFacts {
     pub fn stand_out(&self) -> bool {
         let Self { pressures, absent, closed, sessions, logs, .. } = self;
         !(pressures.is_empty() && absent.is_empty() && closed.is_empty() && sessions.is_empty())
-            || logs.shown.iter().any(|fact| fact.kind <= Kind::Periodic)
+            || logs.shown.iter().any(|fact| fact.kind <= Kind::PeriodicError)
     }
 
     /// The first node that has run out of file descriptors, or has reached one of its own memory limits.

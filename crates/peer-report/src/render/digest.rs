@@ -19,9 +19,9 @@ use crate::foreign::log_lines::{Level, Logged, begins_record, structured, withou
 const LINES: usize = 8;
 /// How many of the last lines are searched for those.
 const SEARCHED: usize = 4_000;
-/// How many lines of an error record are added to them, or how many faults.
+/// The most lines that are added to those: the beginning of an error record, or the last faults of a period.
 const ADDED: usize = 4;
-/// How many of the last lines of a node are searched for that record.
+/// How many of the last lines of a node are searched for an error record.
 const LAST_WORDS: usize = 200;
 
 /// Returns the last lines up to the failure, with the last error record of the first `dead` node that has one.

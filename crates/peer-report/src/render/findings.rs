@@ -73,7 +73,7 @@ pub(crate) fn summary(cause: &FirstCause) -> Option<String> {
         return Some(format!("{UNPROVEN}: {}", all_facts(cause).first()?));
     }
     let line = match cause.head()? {
-        Finding::Request(Request { node, chain: Chain { end: End::Child(child), .. }, .. }) => {
+        Finding::Request(Request { node, chain: Chain { end: End::Child(child), .. }, .. }) if child.is_busy => {
             format!("a request to {node} waited for {}", waits::child(child))
         }
         Finding::Request(Request { node, chain: Chain { parties, end: End::Unaccepted(_) }, .. })
@@ -207,7 +207,7 @@ fn unanswered(Request { node, port, port_name, waited, ended, is_answered, chain
         None => format!("a client of {node} (port {port}) may not have received an answer"),
     };
     match &chain.end {
-        End::Child(child) if !chain.parties.is_empty() => format!("{line}, behind `{}` in {}", child.title, child.node),
+        End::Child(child) if child.is_busy => format!("{line}, behind `{}` in {}", child.title, child.node),
         _ => line,
     }
 }

@@ -64,7 +64,7 @@ fn does(party: &Party) -> String {
 }
 
 /// Names the node of a child process, with the titles of its processes.
-pub(super) fn child(Child { node, title, others }: &Child) -> String {
+pub(super) fn child(Child { node, title, others, .. }: &Child) -> String {
     let others = Vec::from_iter(others.iter().map(|title| format!("`{title}`")));
     match &others[..] {
         [] => format!("{node}: `{title}`"),

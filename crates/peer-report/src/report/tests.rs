@@ -1,11 +1,15 @@
 use peer_base::diag::node_id::NodeId;
+use peer_base::diag::span::{Span, SpanKind};
 
 use super::*;
 use crate::bundle_texts::{self, Run};
 use crate::cause::evidence::{Panic, Role, Symptom};
+use crate::cause::node_facts::Scene;
 use crate::facts::line::LineKind;
 use crate::facts::place::Place;
+use crate::facts::standing::Standing;
 use crate::json::result_json;
+use crate::render::palette::Palette;
 use crate::render::result::Rendered;
 
 fn at(line: u32) -> Location {
@@ -109,4 +113,58 @@ fn the_panic_in_a_forbidden_warning_is_a_reported_one() {
     let problem = Problem::Warned { lines: Vec::new(), hint: String::new(), locations: vec![at(8)] };
     report.attempts[0] = Attempt { problem: Some(problem), evidence: None, ..report.attempts[0].clone() };
     assert_eq!(report.locations(), [at(8)]);
+}
+
+/// A plain test with this symptom that failed after 100 s. Its node `api` has logged these lines, each at its second.
+fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
+    let (mut report, mut evidence) = (failed(), Evidence { symptom, ..Evidence::default() });
+    let attempt = &mut report.attempts[0];
+    attempt.output =
+        lines.iter().map(|(at, text)| Line { at: Duration::from_secs(*at), ..line("api", text) }).collect();
+    let (nodes, until) = (&[Standing::of(NodeId::named("api"))], Duration::from_secs(100));
+    evidence.add_facts(Scene { nodes, output: &attempt.output, until, ..Scene::default() });
+    (attempt.evidence, attempt.bundle.page) = (Some(evidence), Some("index.html".into()));
+    report
+}
+
+#[test]
+fn the_first_fact_begins_the_report_and_its_headline() {
+    let report = with_log(Symptom::default(), &[(0, "WARN no TLS"), (7, "ERROR no column"), (8, "ERROR 500")]);
+    let (result, fact) = (Rendered::of(&report), "unproven: `api` logged at 7.000s: no column");
+    assert_eq!(result.cause_text().lines().next(), Some(fact));
+    assert!(result.headline.starts_with(&format!("{fact}; test `elects` failed")), "{}", result.headline);
+}
+
+#[test]
+fn without_a_fact_that_stands_out_the_failure_comes_first() {
+    let text = |lines| Rendered::of(&with_log(Symptom::default(), lines)).cause_text();
+    let failure = "test `elects` failed:\n  refused at tests/it.rs:3:9\n";
+    assert_eq!(text(&[(0, "WARN no TLS"), (7, "WARN no TLS")]), failure);
+    assert_eq!(
+        text(&[(40, "WARN idle"), (80, "WARN idle")]),
+        format!("{failure}`api` warned 2 times, first at 40.000s: idle\n")
+    );
+}
+
+#[test]
+fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
+    let lines = [(5, "WARN early"), (35, "WARN rolled back"), (90, "WARN late")];
+    let mut report = with_log(Symptom { is_invalid_history: true, ..Symptom::default() }, &lines);
+    let (attempt, time) = (&mut report.attempts[0], Duration::from_secs);
+    let row = |(kind, at)| Span {
+        kind,
+        begin: time(at),
+        end: time(at),
+        client: 0,
+        label: None,
+        text: String::new(),
+        note: String::new(),
+    };
+    attempt.bundle.violation.rows = [(SpanKind::Ok, 25), (SpanKind::Wrong, 45)].map(row).into();
+    let band =
+        |at| BandSpan { text: format!("cut {at}"), nodes: Vec::new(), at: time(at), took: time(1), is_healed: true };
+    attempt.bands = (10..100).step_by(10).map(band).collect();
+    let text = Rendered::new(&report, true).details.text(Palette::Plain);
+    let parts = ["cut 10", "cut 20", "cut 40", "cut 50", "early", "rolled back", "late"];
+    assert_eq!(Vec::from_iter(parts.into_iter().filter(|it| text.contains(it))), ["cut 20", "cut 40", "rolled back"]);
 }

@@ -14,10 +14,9 @@ use serde::Serialize;
 use super::addresses::{self, Address};
 use super::faults::Fault;
 use super::messages::Message;
-use super::sessions::Sessions;
+use super::sessions::{Sessions, has_mark};
 use crate::facts::line::Line;
 use crate::facts::standing::Standing;
-use crate::foreign::client_errors::mentions;
 use crate::foreign::log_groups;
 use crate::foreign::log_lines::Level;
 
@@ -36,7 +35,8 @@ pub enum Kind {
     /// It first appeared during a fault of the test, or just after it.
     AfterFault,
     /// It has been repeating since the set-up. That may be a harmless timer, or the retries of the first request.
-    Periodic,
+    PeriodicError,
+    PeriodicWarning,
     /// It is from the set-up, but most nodes with the same program lack it.
     Deviant,
     /// It is from a shared node, and does not show which test has caused it.
@@ -77,7 +77,7 @@ impl LogFacts {
             let mut parts = BTreeMap::<_, Vec<&Line>>::new();
             for line in lines {
                 let (node, marks) = &nodes[&*line.node];
-                let is_own = !node.is_shared || marks.iter().any(|mark| mentions(&line.text, mark));
+                let is_own = !node.is_shared || marks.iter().any(|mark| has_mark(&line.text, mark));
                 parts.entry((&node.role, is_own)).or_default().push(line);
             }
             for ((role, is_own), lines) in parts {
@@ -93,7 +93,8 @@ impl LogFacts {
                     () if first <= ready_at && is_own && loggers.len() * 2 < equal => Kind::Deviant,
                     () if first <= ready_at || equal > 1 && repeaters == equal => continue,
                     () if !is_own => Kind::OfAnyTest,
-                    () if repeaters > 0 => Kind::Periodic,
+                    () if repeaters > 0 && level == Level::Error => Kind::PeriodicError,
+                    () if repeaters > 0 => Kind::PeriodicWarning,
                     () if follows.is_some() => Kind::AfterFault,
                     () => Kind::New,
                 };
@@ -102,8 +103,7 @@ impl LogFacts {
                 all.push(LogFact { kind, level, text, nodes, count, first, follows, addresses: Vec::new() });
             }
         }
-        // The order of timers says nothing.
-        all.sort_by_key(|fact| (fact.kind, fact.kind == Kind::Periodic && fact.level < Level::Error, fact.first));
+        all.sort_by_key(|fact| (fact.kind, fact.first));
         let left_out = all.drain(SHOWN.min(all.len())..).count();
         all.iter_mut().for_each(|fact| fact.addresses = addresses::find(&fact.text, sessions.nodes));
         Self { shown: all, left_out }
@@ -115,5 +115,6 @@ fn repeats(node: &Standing, message: &Message<'_>, from: Duration, until: Durati
     let times = Vec::from_iter(message.lines.iter().filter(|line| *line.node == *node.id.name).map(|line| line.at));
     let [first, .., last] = times[..] else { return false };
     let period = last.saturating_sub(first).div_f64((times.len() - 1) as f64);
-    first <= from + period * 5 / 4 && until <= last + period * 2
+    let is_steady = times.windows(2).all(|pair| pair[1] >= pair[0] + period / 4);
+    is_steady && first <= from + period * 5 / 4 && until <= last + period * 2
 }

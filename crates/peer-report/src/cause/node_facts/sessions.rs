@@ -1,7 +1,7 @@
 //! Follows connections into the processes of any program, and finds those that work for the test.
 //!
-//! Every process of the test's own nodes does. A process of a shared node does if one of the test's own nodes is
-//! connected to it, or if its title has a text that the test has claimed, such as the name of its database.
+//! All processes of the test's own nodes work for it. A process of a shared node works for the test if the test or one of its
+//! own nodes is connected to it, or if its title has a text that the test has claimed, such as the name of its database.
 
 use std::net::SocketAddr;
 
@@ -10,6 +10,7 @@ use peer_base::util::{sanitize, sort, truncate};
 
 use crate::facts::process::Process;
 use crate::facts::standing::Standing;
+use crate::foreign::client_errors::mentions;
 use crate::foreign::titles::{self, Work};
 
 /// The maximum length of a title, in bytes.
@@ -19,6 +20,7 @@ const LONGEST: usize = 80;
 pub(in crate::cause) struct Sessions<'a> {
     pub(in crate::cause) nodes: &'a [Standing],
     pub(in crate::cause) claims: &'a [String],
+    pub(in crate::cause) connections: &'a [[SocketAddr; 2]],
 }
 
 impl<'a> Sessions<'a> {
@@ -37,9 +39,14 @@ impl<'a> Sessions<'a> {
 
     /// Returns for each database the most notable of its sessions that is doing at least `least`.
     pub(in crate::cause) fn notable(self, least: Work) -> Vec<Child> {
+        // The test itself may have a transaction open when an assertion fails.
+        let counts = |(work, session): &(Work, &Process)| {
+            *work == Work::WaitsForLock
+                || *work <= least && session.connections.iter().any(|it| self.is_of_own_node(*it))
+        };
         let of_node = |node| {
             let sessions = self.of_test(node).filter_map(|it| Some((Work::of(titles::state(&it.title)?), it)));
-            Some(self.child(node, sessions.filter(|(work, _)| *work <= least).min_by_key(|(work, _)| *work)?.1))
+            Some(self.child(node, sessions.filter(counts).min_by_key(|(work, _)| *work)?.1))
         };
         self.nodes.iter().filter_map(of_node).collect()
     }
@@ -58,22 +65,33 @@ impl<'a> Sessions<'a> {
         others.retain(|other| *other != title && Work::of(other) != Work::Idle);
         sort::by_key(&mut others, |other| (Work::of(other), other.clone()));
         others.dedup();
-        Child { node: node.id.clone(), title, others }
+        let is_busy = titles::state(&process.title)
+            .is_some_and(|state| matches!(Work::of(state), Work::WaitsForLock | Work::Other));
+        Child { node: node.id.clone(), title, is_busy, others }
     }
 
     /// The child processes of `node` that work for the test.
     fn of_test(self, node: &'a Standing) -> impl Iterator<Item = &'a Process> {
         node.processes.iter().skip(1).filter(move |process| {
             !node.is_shared
-                || self.claims.iter().any(|text| process.title.contains(text))
+                || self.claims.iter().any(|text| has_mark(&process.title, text))
                 || process.connections.iter().any(|connection| self.is_of_test(*connection))
         })
     }
 
     fn is_of_test(self, [local, remote]: [SocketAddr; 2]) -> bool {
+        self.connections.contains(&[remote, local]) || self.is_of_own_node([local, remote])
+    }
+
+    fn is_of_own_node(self, [local, remote]: [SocketAddr; 2]) -> bool {
         let mut own = self.nodes.iter().filter(|node| !node.is_shared).flat_map(|node| &node.processes);
         own.any(|process| process.connections.contains(&[remote, local]))
     }
+}
+
+/// Whether `text` has a mark, and not only a longer name that begins with it.
+pub(super) fn has_mark(text: &str, mark: &str) -> bool {
+    if mark.ends_with(char::is_alphanumeric) { mentions(text, mark) } else { text.contains(mark) }
 }
 
 fn shown(Process { title, .. }: &Process) -> String {
@@ -94,7 +112,8 @@ mod tests {
     /// The API is connected to the first of four backends.
     fn nodes(is_shared: bool) -> [Standing; 2] {
         let root = |connections| Process { pid: 99, title: String::new(), connections };
-        let states = [("a", "UPDATE waiting"), ("mine", "idle in transaction"), ("mine", "idle"), ("other", "COPY")];
+        let states =
+            [("mine2", "UPDATE waiting"), ("mine", "idle in transaction"), ("mine", "idle"), ("other", "COPY")];
         let backends = (1..).zip(states).map(|(port, (database, state)): (u16, _)| Process {
             pid: port.into(),
             title: format!("postgres: me {database} 127.0.0.1({port}) {state}"),
@@ -110,8 +129,10 @@ mod tests {
     #[test]
     fn a_connection_leads_to_a_child_and_shows_only_the_sessions_of_the_test() {
         for (is_shared, others) in [(true, &["idle in transaction"][..]), (false, &["idle in transaction", "COPY"])] {
-            let (sessions, mut end) =
-                (Sessions { nodes: &nodes(is_shared), claims: &["mine".to_owned()] }, End::Socket(connection(1, 5432)));
+            let (sessions, mut end) = (
+                Sessions { nodes: &nodes(is_shared), claims: &["mine".to_owned()], connections: &[] },
+                End::Socket(connection(1, 5432)),
+            );
             sessions.follow(&mut end);
             let End::Child(child) = end else { panic!("{end:?}") };
             assert_eq!(child.title, "UPDATE waiting");
@@ -121,9 +142,10 @@ mod tests {
     }
 
     #[test]
-    fn the_lock_of_a_neighbour_is_no_fact() {
+    fn neither_the_lock_of_a_neighbour_nor_a_transaction_of_the_test_is_a_fact() {
         assert_eq!(
-            Sessions { nodes: &nodes(true)[1..], claims: &["other".to_owned()] }.notable(Work::KeepsTransaction),
+            Sessions { nodes: &nodes(true)[1..], claims: &["mine".to_owned()], connections: &[] }
+                .notable(Work::KeepsTransaction),
             []
         );
     }
@@ -131,6 +153,6 @@ mod tests {
     #[test]
     fn a_connection_marks_the_lines_of_its_process() {
         let nodes = nodes(true);
-        assert_eq!(Sessions { nodes: &nodes, claims: &[] }.marks(&nodes[1]), ["[1]", "127.0.0.1:1"]);
+        assert_eq!(Sessions { nodes: &nodes, claims: &[], connections: &[] }.marks(&nodes[1]), ["[1]", "127.0.0.1:1"]);
     }
 }

@@ -5,12 +5,14 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use axum::Router;
-use axum::extract::{Request, State};
+use axum::extract::{Path, Request, State};
+use axum::http::StatusCode;
 use axum::middleware::{self, Next};
 use axum::response::Response;
 use axum::routing::get;
 use servers::{arguments, bug, work};
-use tokio::net::TcpListener;
+use tokio::io::AsyncReadExt;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Barrier, Mutex, Notify, mpsc, oneshot};
 
 struct Shop {
@@ -44,6 +46,8 @@ async fn main() -> std::io::Result<()> {
         .route("/order", get(order))
         .route("/newsletter", get(newsletter))
         .route("/reserve", get(reserve))
+        .route("/slow", get(slow))
+        .route("/rate/{port}", get(rate))
         .route("/pages", get(pages))
         .route("/image", get(image))
         .route("/price", get(price))
@@ -93,6 +97,16 @@ async fn supply(shop: Arc<Shop>) {
             shop.restocked.notify_one();
         }
     }
+}
+
+async fn slow() -> StatusCode {
+    work(4000).await; // <- slow_answer
+    StatusCode::SERVICE_UNAVAILABLE
+}
+
+async fn rate(Path(port): Path<u16>) {
+    let mut bank = TcpStream::connect(("127.0.0.1", port)).await.expect("the bank listens");
+    bank.read_u8().await.expect("the bank answers"); // <- asks_bank
 }
 
 #[rustfmt::skip]

@@ -94,3 +94,36 @@ mod an_await_that_nothing_can_wake_has_its_line {
         report.says("std::future::pending::<()>().await;");
     }
 }
+
+async fn gets_a_late_error() -> peer::Result {
+    let mut client = std::net::TcpStream::connect(("127.0.0.1", Server::Shop.start("").await?))?;
+    std::io::Write::write_all(&mut client, b"GET /slow HTTP/1.1\r\nhost: shop\r\n\r\n")?;
+    client.peek(&mut [0])?;
+    // A client with a pool keeps its connection.
+    std::mem::forget(client);
+    Err("the status is 503".into())
+}
+
+case!(an_answered_request_was_slow, gets_a_late_error(), |report: Report| report.follows("was slow", "slow_answer"));
+
+async fn waits_for_a_child_process() -> peer::Result {
+    let (shop, bank) = (Server::Shop.start("").await?, free_port()?);
+    let script = format!("cd '{}'; ./shop {bank}; exit", env!("CARGO_BIN_EXE_shop").trim_end_matches("shop"));
+    ct_peer!({ program: ("sh", ["-c", &script]), ready: Ready::Tcp(bank) }).await?;
+    // The request stays open, so that the server keeps its handler.
+    let mut client = std::net::TcpStream::connect(("127.0.0.1", shop))?;
+    std::io::Write::write_all(&mut client, format!("GET /rate/{bank} HTTP/1.1\r\nhost: shop\r\n\r\n").as_bytes())?;
+    client.set_read_timeout(Some(Duration::from_secs(1)))?;
+    Box::leak(Box::new(client)).peek(&mut [0])?;
+    Ok(())
+}
+
+case!(a_connection_leads_into_a_child_process, waits_for_a_child_process(), |report: Report| {
+    report.follows("the connection leads to `sh`: `./shop ", "asks_bank");
+});
+
+async fn waits_for_a_computation() -> peer::Result {
+    Server::Shop.request(Server::Shop.start("busy_loop").await?, "pages", Duration::from_secs(1)).await
+}
+
+case!(a_computation_has_its_duration, waits_for_a_computation(), |report: Report| report.names(" has computed for "));

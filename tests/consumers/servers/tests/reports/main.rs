@@ -12,4 +12,5 @@ mod innocent;
 mod ledger;
 mod renamed;
 mod report;
+mod sections;
 mod waits;

@@ -135,7 +135,11 @@ impl Report {
         let is = |activity: Activity| self.field("/first_cause/summary").contains(&format!(" {}", activity.words()));
         match cause["class"].as_str() {
             Some("proof") if cause["at"].is_number() => Head::Event,
-            Some("proof") if is(Activity::Spins) => Head::Spin,
+            Some("proof")
+                if is(Activity::Spins) || self.field("/first_cause/summary").contains(" has computed for ") =>
+            {
+                Head::Spin
+            }
             Some("proof") if is(Activity::BlocksRuntime) => Head::BlockedRuntime,
             Some("proof") => Head::Deadlock,
             Some("path") if cause["node"].is_string() => Head::Node,

@@ -24,7 +24,7 @@ fn listed(lines: &[(u64, &str, &str)], killed_at: Option<u64>) -> LogFacts {
         kind: LineKind::Output,
     };
     let fault = killed_at.map(time).map(|at| Fault { node: None, text: String::new(), at, back_at: time(5500) });
-    let sessions = Sessions { nodes: &nodes, claims: &["my_database".to_owned()] };
+    let sessions = Sessions { nodes: &nodes, claims: &["my_database".to_owned()], connections: &[] };
     LogFacts::of(sessions, &Vec::from_iter(lines.iter().map(line)), fault.as_slice(), time(10_000))
 }
 
@@ -65,8 +65,8 @@ fn new_messages_are_in_their_order_and_before_timers() {
     let expected = [
         (Kind::New, "the pool timed out"),
         (Kind::New, "answered 503"),
-        (Kind::Periodic, "the job failed"),
-        (Kind::Periodic, "no metrics"),
+        (Kind::PeriodicError, "the job failed"),
+        (Kind::PeriodicWarning, "no metrics"),
     ];
     lists(&lines, None, &expected);
 }
@@ -82,7 +82,7 @@ fn a_timer_of_all_equal_nodes_is_background_but_a_late_storm_is_not() {
 #[test]
 fn an_error_that_spreads_from_one_node_is_no_background() {
     let lines = [timer("a", "ERROR no quorum"), everywhere([9500], "ERROR no quorum")].concat();
-    lists(&lines, None, &[(Kind::Periodic, "no quorum")]);
+    lists(&lines, None, &[(Kind::PeriodicError, "no quorum")]);
 }
 
 #[test]
