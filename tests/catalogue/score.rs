@@ -259,15 +259,18 @@ fn no_report_accuses_an_innocent_node() {
     judge_all(INNOCENT, |way| {
         let (summary, facts) = (fail(&format!("innocent::{way}")), facts(way));
         let (cause, comments) = (&summary["first_cause"], summary["comments"].to_string());
-        // The facts follow a heading. A candidate would add lines.
-        let lines: Vec<_> = text(&cause["text"]).lines().skip(1).collect();
-        let is_right = cause["class"].as_str() == (!facts.is_empty()).then_some("unknown")
+        // A fault that has ended does not stand out, and so follows the failure. A candidate would add lines.
+        let (own, stands_out) =
+            (first_block(failure(&summary)), !facts.is_empty() && !["is_restarted", "is_paused"].contains(way));
+        let later = failure(&summary).trim_start()[own.len()..].trim();
+        let lines: Vec<_> = text(&cause["text"]).lines().chain(later.lines()).collect();
+        let is_right = cause["class"].as_str() == stands_out.then_some("unknown")
             && lines.len() == facts.len()
             && lines.iter().all(|line| first_node(&summary, line) == Some(1))
             && facts.iter().all(|fact| lines.iter().any(|line| line.contains(fact)))
             && failure(&summary).contains("a row is missing")
             && summary["nodes"][1]["label"] == "nodes[1]"
-            && [failure(&summary), &comments].iter().all(|said| first_node(&summary, said).is_none());
+            && [own, &comments].iter().all(|said| first_node(&summary, said).is_none());
         (!is_right).then(|| format!("{way}:\n{}\n{comments}\n", text(&summary["cause"])))
     });
 }

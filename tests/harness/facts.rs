@@ -139,7 +139,7 @@ impl Scenario {
         let words = words.map(|word| word.trim_end_matches([':', '.']));
         let mut data: BTreeSet<String> =
             words.filter(|word| *word != subject && self.is_data(word)).map(golden::with_source).collect();
-        data.extend(reasons(&prose));
+        data.extend(reasons(&prose).chain(prose.contains("`node`").then(|| "node".to_owned())));
         // A single word counts only in backticks, since a sentence may have it by chance.
         let is_quoted =
             |text: &&String| text.contains(' ') && mentions(&prose, text) || prose.contains(&format!("`{text}`"));
@@ -152,7 +152,7 @@ impl Scenario {
     fn is_data(&self, word: &str) -> bool {
         // A measured time has a fraction.
         let is_limit = word.strip_suffix("ms").or(word.strip_suffix('s')).is_some_and(|it| it.parse::<u32>().is_ok());
-        let is_name = [&*self.prefix, "suite_", "nodes["].iter().any(|start| word.starts_with(start));
+        let is_name = [&*self.prefix, "suite_", "nodes[", "node#"].iter().any(|start| word.starts_with(start));
         is_limit || is_name || word.ends_with("_per_suite") || word.starts_with(golden::SUITES)
     }
 }

@@ -93,7 +93,7 @@ fn begin() -> Option<Scope> {
     };
     if let Some(founder) = founder {
         let name = founder.name.get().cloned().flatten().filter(|name| thread::is_test(name));
-        founder.test.get_or_init(|| name.inspect(|_| watch()).map(PlainTest::begin));
+        founder.test.get_or_init(|| name.inspect(|_| watch()).map(|name| PlainTest::begin(name, founder.since)));
     }
     let scope = existing();
     if scope.is_none() && std::thread::current().name() != Some("main") && runner::has_libtest() {

@@ -47,7 +47,9 @@ pub(crate) use libtest::{Destination, Libtest};
 pub(crate) use live::{flush as flush_live, sink as live_sink};
 pub(crate) use notes::note;
 pub(crate) use plain::problems;
-pub(crate) use plain_test::{PlainReport, print_captured, print_muted, print_postponed, save_output};
+pub(crate) use plain_test::{
+    PlainReport, print_all_postponed, print_captured, print_muted, print_postponed, save_output,
+};
 #[cfg(feature = "harness")]
 pub(crate) use reporter::{list, print, start};
 #[cfg(feature = "harness")]

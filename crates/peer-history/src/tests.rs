@@ -328,8 +328,8 @@ fn rows(history: &[Op<KeyValue>]) -> Vec<peer_base::diag::span::Span> {
 #[test]
 fn a_long_reply_is_shortened_around_its_first_difference() {
     let (start, end) = ("a".repeat(80), "z".repeat(80));
-    let read = |middle: &str| (Get, Ok(format!("{start}{middle}{end}")));
-    let appends = [&start, "<1>", "<2>", &end].map(|value| (Append(value.to_owned()), Ok(String::new())));
+    let read = |middle: &str| (Get, Ok(Some(format!("{start}{middle}{end}"))));
+    let appends = [&start, "<1>", "<2>", &end].map(|value| (Append(value.to_owned()), Ok(None)));
     let rows = rows(&sequence(appends.into_iter().chain([read("<1><2>"), read("<2><1>")])));
     let [.., good, wrong] = &rows[..] else { panic!("{rows:?}") };
     assert!(good.text.contains("<1><2>") && wrong.text.contains("<2><1>") && wrong.text.ends_with('…'), "{rows:?}");
@@ -338,7 +338,7 @@ fn a_long_reply_is_shortened_around_its_first_difference() {
 #[test]
 fn an_unknown_append_that_vanishes_was_in_the_previous_read() {
     let append = |value: &str| (Append(value.to_owned()), unknown());
-    let rows = rows(&sequence([append("a"), append("b"), (Get, Ok("b".to_owned())), (Get, Ok(String::new()))]));
+    let rows = rows(&sequence([append("a"), append("b"), (Get, Ok(Some("b".to_owned()))), (Get, Ok(None))]));
     let marked = rows.iter().filter(|row| row.note.contains("was in the previous read"));
     assert_eq!(Vec::from_iter(marked.map(|row| row.client)), [1]);
 }

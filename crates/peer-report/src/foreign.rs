@@ -11,4 +11,5 @@ pub mod log_lines;
 pub mod logged_panic;
 pub mod places;
 pub mod printed_panic;
+pub mod timestamps;
 pub mod titles;

@@ -2,8 +2,8 @@
 
 use peer_base::diag::reason::Reason;
 use peer_report::foreign::log_lines::{Level, Logged, begins_record, pattern, structured, without_time};
-use peer_report::foreign::titles;
 use peer_report::foreign::{backtraces, log_groups};
+use peer_report::foreign::{timestamps, titles};
 
 use crate::diag::foreign::last_words::LastWords;
 
@@ -19,7 +19,12 @@ pub fn logs(input: &[u8]) -> bool {
     assert!(backtraces::cut(&text).lines().count() <= lines.len());
     let has_message = |line: &&&str| {
         assert!(line.ends_with(without_time(line)));
-        std::hint::black_box((structured(line), begins_record(line), titles::state(line)));
+        std::hint::black_box((
+            structured(line),
+            begins_record(line),
+            titles::state(line),
+            timestamps::delay(line, std::time::UNIX_EPOCH),
+        ));
         let Logged { level: Level::Error | Level::Warning, message, .. } = Logged::of(line) else { return false };
         assert!(!message.is_empty(), "{line:?}");
         assert_eq!(pattern(&format!("{message} 4711")), pattern(&message));

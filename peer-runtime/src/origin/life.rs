@@ -27,7 +27,7 @@ pub struct Life {
     /// When the process was first seen to be exiting. Reset to `None` whenever the process is seen to be healthy.
     pub(super) ending_since: Mutex<Option<Instant>>,
     /// When the process became ready.
-    pub(super) ready_at: OnceLock<Instant>,
+    pub(crate) ready_at: OnceLock<Instant>,
     /// How the process ended. Set before the state becomes `Down`.
     pub(super) ending: OnceLock<Ending>,
     /// Set if the process exited without being asked to, or if a requested stop failed.

@@ -119,14 +119,21 @@ impl Scope {
         self.shared().iter().map(|(_, peer)| Snapshot::of(&peer.current)).collect()
     }
 
-    /// Returns what the survivors of other tests have printed since this scope began, if this test may depend on them.
+    /// Returns what the survivors of other tests have printed since this test began, if it may depend on them. Lines from
+    /// before this scope get the time 0, except that those of a boot are left out.
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
             let own = other.0.console.kept().into_iter().filter(|line| *line.node == *peer.current.identity.name);
+            let from = peer
+                .current
+                .life
+                .ready_at
+                .get()
+                .map_or(self.since(), |at| self.test_began().max(*at).min(self.since()));
             lines.extend(own.filter_map(|line| {
-                let at = (other.since() + line.at).checked_duration_since(self.since())?;
-                Some(Line { at, is_shown: false, ..line })
+                let at = Some(other.since() + line.at).filter(|at| *at >= from)?;
+                Some(Line { at: at.saturating_duration_since(self.since()), is_shown: false, ..line })
             }));
         }
         lines

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
+use peer_report::foreign::timestamps;
 use peer_report::problem::Problem;
 use peer_runtime::api::incident::Judged;
 use peer_runtime::api::verdict::Judgement;
@@ -56,5 +57,6 @@ pub(super) fn diagnose(scope: &Scope, problem: Problem, began: SystemTime, ago: 
     let mut outcome = AttemptOutcome::new(Some(problem), took, peers);
     (outcome.attempt.output, outcome.attempt.directory) = (scope.output(&[], false), scope.directory());
     outcome.diagnose(scope, failed_at);
+    timestamps::backdate(&mut outcome.attempt.output, began + took - age);
     Remote::from(outcome.into_attempt()).during(took, age)
 }

@@ -129,6 +129,7 @@ pub(crate) fn any_has_crash() -> bool {
 /// Prints the reports that have not been printed yet, and removes the tests' directories if the run `has_passed`.
 /// A run fails if libtest has failed a test, which is `has_failed_test`, or because of a crash.
 pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
+    report::print_all_postponed();
     let tests = std::mem::take(&mut WAITING.lock().tests);
     let kept: Vec<_> = tests.into_iter().filter_map(|test| test.conclude(has_failed_test, has_passed)).collect();
     let mut outputs = std::mem::take(&mut WAITING.lock().outputs);

@@ -49,6 +49,7 @@ pub(super) struct Founder {
     pub(super) test: OnceLock<Option<PlainTest>>,
     /// Whether the thread is running a `#[peer_test]`, which has a scope of its own.
     pub(super) is_annotated: AtomicBool,
+    pub(super) since: Option<Instant>,
     pub(super) presence: Mutex<Option<Presence>>,
 }
 
@@ -140,7 +141,11 @@ fn prologue() -> Option<Prologue> {
 impl Founding {
     fn new() -> Self {
         Self(
-            Arc::new(Founder { presence: Mutex::new(Some(Presence::of_thread())), ..Founder::default() }),
+            Arc::new(Founder {
+                since: Some(Instant::now()),
+                presence: Mutex::new(Some(Presence::of_thread())),
+                ..Founder::default()
+            }),
             Instant::now(),
         )
     }

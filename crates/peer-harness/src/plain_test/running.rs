@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
 use peer_base::diag::libraries::language::PASSES_PANIC_ON;
 use peer_base::util::mutex::Mutex;
@@ -63,7 +64,8 @@ struct Link {
 }
 
 impl PlainTest {
-    pub(super) fn begin(name: String) -> Self {
+    /// The thread of the test has run `since` that time.
+    pub(super) fn begin(name: String, since: Option<Instant>) -> Self {
         let live = Libtest::default().is_live().then(|| report::live_sink().show(&name));
         let forwarded = live.is_none().then(Forwarded::start).flatten();
         let show = live.or_else(|| forwarded.as_ref().map(Forwarded::show));
@@ -73,6 +75,7 @@ impl PlainTest {
             move |report| take_down(&link, &name, report)
         };
         let scope = Scope::of_test(name, show, Arc::new(listener), Vec::new());
+        since.inspect(|since| scope.set_test_began(*since));
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
         let state = State { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..State::default() };
@@ -201,6 +204,10 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     let is_alone = Selection::own().is_one_test();
     // The exit status may yet show that the test has returned an error.
     let before_guards = (is_alone && problem.is_none()).then(|| Peers::before_teardown(&scope)).flatten();
+    if is_alone {
+        // The lines that the peers have printed so far must not count as those of the teardown.
+        io_thread::handle().block_on(io_thread::run(io_thread::arrived()));
+    }
     let mut outcome = evidence::now(&scope, problem);
     outcome.peers = before_guards.filter(|_| !scope.incidents().has_failure()).unwrap_or(outcome.peers);
     if !evidence::is_worth_a_report(&scope, &outcome) {

@@ -109,6 +109,12 @@ pub(crate) fn print_postponed() {
     own.iter().for_each(|(_, text)| print_captured(text));
 }
 
+/// Prints the reports that are left because a panic hook of the user has called `exit`.
+pub(crate) fn print_all_postponed() {
+    let all = std::mem::take(&mut *POSTPONED.lock());
+    all.iter().for_each(|(_, text)| plain::print(text));
+}
+
 /// Prints the lines of peers that were held back from the live output, because their test has passed after all.
 pub(crate) fn print_muted(output: &[Line]) {
     output

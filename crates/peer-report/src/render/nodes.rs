@@ -127,7 +127,7 @@ impl<'a> Details<'a> {
             return;
         }
         let plural = if nodes.len() == 1 { "" } else { "s" };
-        let _ = writeln!(text, "\n{} node{plural}{whose}:", nodes.len());
+        let _ = write!(text, "\n{} node{plural}{whose}:", nodes.len());
         let names = self.short_names();
         // The options of the nodes that have started may show what is wrong with one that has not.
         let is_failed_start = matches!(self.attempt.problem.as_ref().map(Problem::innermost), Some(Problem::Boot(_)))
@@ -135,6 +135,7 @@ impl<'a> Details<'a> {
         if self.is_brief && !is_failed_start {
             return brief_list(nodes, &names, palette, text);
         }
+        text.push('\n');
         for node in nodes {
             // Show the last output of a node that is down, unless the timeline already contains that node's output.
             let has_lines = self.lines().any(|line| local(&line.node) == local(&node.node));
@@ -189,13 +190,18 @@ impl<'a> Details<'a> {
     }
 }
 
-/// Lists each node in one line. Of many nodes, those that only run are counted.
+/// Lists each node in one line, unless they all only run. Of many nodes, those that only run are counted.
 fn brief_list(nodes: &[Description], names: &ShortNames<'_>, palette: Palette, text: &mut String) {
     let is_notable = |node: &&Description| nodes.len() <= BRIEF_NODES || node.doing() != "running";
     let listed: Vec<_> = nodes.iter().filter(is_notable).take(BRIEF_NODES).collect();
+    let name = |node: &Description| names.paint(&node.id.name, node.id.label.as_deref().unwrap_or(&node.node), palette);
+    if nodes.len() <= BRIEF_NODES && nodes.iter().all(|node| node.doing() == "running") {
+        let _ = writeln!(text, " {} (running)", Vec::from_iter(nodes.iter().map(name)).join(", "));
+        return;
+    }
+    text.push('\n');
     for node in &listed {
-        let name = names.paint(&node.id.name, node.id.label.as_deref().unwrap_or(&node.node), palette);
-        let _ = writeln!(text, "{name}: {}", node.doing());
+        let _ = writeln!(text, "{}: {}", name(node), node.doing());
     }
     let _ = match nodes.len() - listed.len() {
         0 => Ok(()),

@@ -121,7 +121,10 @@ fn with_log(symptom: Symptom, lines: &[(u64, &str)]) -> Report {
     let attempt = &mut report.attempts[0];
     attempt.output =
         lines.iter().map(|(at, text)| Line { at: Duration::from_secs(*at), ..line("api", text) }).collect();
-    let (nodes, until) = (&[Standing::of(NodeId::named("api"))], Duration::from_secs(100));
+    let (nodes, until) = (
+        &[Standing { ready_at: Duration::from_secs(1), ..Standing::of(NodeId::named("api")) }],
+        Duration::from_secs(100),
+    );
     evidence.add_facts(Scene { nodes, output: &attempt.output, until, ..Scene::default() });
     (attempt.evidence, attempt.bundle.page) = (Some(evidence), Some("index.html".into()));
     report

@@ -104,8 +104,7 @@ pub fn record_panics(output: PanicOutput) {
 
 static AFTERWARDS: OnceLock<fn()> = OnceLock::new();
 
-/// Sets a function that a panicking thread calls after the default hook has printed its panic, or before any other
-/// hook runs. Only the first call has an effect.
+/// Sets a function that a panicking thread calls once its panic is printed. Only the first call has an effect.
 pub fn after_printing(act: fn()) {
     AFTERWARDS.get_or_init(|| act);
 }
@@ -160,14 +159,12 @@ impl RecordingHook {
         }
         let (location, frames) = (record.location.clone(), record.frames.clone());
         remember(record);
-        // A hook of the user may end the process.
-        AFTERWARDS.get().filter(|_| !self.is_default).inspect(|act| act());
         if has_backtrace {
             print_backtrace(location, frames, aborts);
         } else if !(is_printed || self.is_default && is_kept) {
             (self.previous)(info);
         }
-        AFTERWARDS.get().filter(|_| self.is_default).inspect(|act| act());
+        AFTERWARDS.get().inspect(|act| act());
     }
 }
 

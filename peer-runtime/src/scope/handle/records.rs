@@ -32,6 +32,7 @@ pub(super) struct Records {
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
     panics: Panics,
+    test_began: Mutex<Option<Instant>>,
     shared_servers: Mutex<SharedServers>,
     /// The names of the clusters that have begun to start.
     clusters: Mutex<Vec<String>>,
@@ -44,6 +45,7 @@ impl Records {
             bands: Mutex::new(BoundedLog::new(BANDS)),
             attachments: Mutex::default(),
             panics: Panics::new(),
+            test_began: Mutex::default(),
             shared_servers: Mutex::default(),
             clusters: Mutex::default(),
         }
@@ -89,6 +91,15 @@ impl Scope {
     /// When the scope began.
     pub fn since(&self) -> Instant {
         self.0.console.since()
+    }
+
+    /// When the test began. A plain test gets its scope only when it first needs one, which may be at its failure.
+    pub fn test_began(&self) -> Instant {
+        self.0.records.test_began.lock().unwrap_or(self.since())
+    }
+
+    pub fn set_test_began(&self, at: Instant) {
+        *self.0.records.test_began.lock() = Some(at);
     }
 
     pub fn panics(&self) -> &Panics {

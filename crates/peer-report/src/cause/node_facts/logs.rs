@@ -5,6 +5,7 @@
 //! messages are listed by their [`Kind`], and then in the order in which they appeared, since a cause comes before its
 //! consequences. Rust's panics are left to the ranking of causes.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ const AFTERMATH: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Kind {
     New,
-    /// It first appeared during a fault of the test, or just after it.
+    /// It first appeared during a fault of the test, or just after it. The messages of the latest fault come first.
     AfterFault,
     /// It has been repeating since the set-up. That may be a harmless timer, or the retries of the first request.
     PeriodicError,
@@ -90,8 +91,8 @@ impl LogFacts {
                 let follows =
                     faults.iter().rfind(|it| (it.at..=it.back_at + AFTERMATH).contains(&first)).map(|it| it.at);
                 let kind = match () {
-                    () if first <= ready_at && is_own && loggers.len() * 2 < equal => Kind::Deviant,
-                    () if first <= ready_at || equal > 1 && repeaters == equal => continue,
+                    () if first < ready_at && is_own && loggers.len() * 2 < equal => Kind::Deviant,
+                    () if first < ready_at || equal > 1 && repeaters == equal => continue,
                     () if !is_own => Kind::OfAnyTest,
                     () if repeaters > 0 && level == Level::Error => Kind::PeriodicError,
                     () if repeaters > 0 => Kind::PeriodicWarning,
@@ -103,7 +104,7 @@ impl LogFacts {
                 all.push(LogFact { kind, level, text, nodes, count, first, follows, addresses: Vec::new() });
             }
         }
-        all.sort_by_key(|fact| (fact.kind, fact.first));
+        all.sort_by_key(|it| (it.kind, Reverse(it.follows.filter(|_| it.kind == Kind::AfterFault)), it.first));
         let left_out = all.drain(SHOWN.min(all.len())..).count();
         all.iter_mut().for_each(|fact| fact.addresses = addresses::find(&fact.text, sessions.nodes));
         Self { shown: all, left_out }
@@ -114,7 +115,8 @@ impl LogFacts {
 fn repeats(node: &Standing, message: &Message<'_>, from: Duration, until: Duration) -> bool {
     let times = Vec::from_iter(message.lines.iter().filter(|line| *line.node == *node.id.name).map(|line| line.at));
     let [first, .., last] = times[..] else { return false };
-    let period = last.saturating_sub(first).div_f64((times.len() - 1) as f64);
-    let is_steady = times.windows(2).all(|pair| pair[1] >= pair[0] + period / 4);
+    // A timer may log several lines at once. Retries with a back-off have most of their lines at the beginning.
+    let period = times.windows(2).map(|pair| pair[1].abs_diff(pair[0])).max().unwrap_or_default();
+    let is_steady = times.partition_point(|at| *at < (first + last) / 2) * 3 <= times.len() * 2;
     is_steady && first <= from + period * 5 / 4 && until <= last + period * 2
 }

@@ -75,9 +75,10 @@ impl Ran {
         bundle_files(&self.bundles, "summary.json").into_iter().find(|it| it.contains(&name)).unwrap_or_default()
     }
 
-    /// The lines from the last section about this test on, without the output of its servers.
+    /// The lines from the report in the last section about this test on, without the output of its servers.
     fn section(&self, test: &str) -> impl Iterator<Item = &str> {
         let section = self.text.rsplit_once(&format!("---- failures::{test} ")).expect(&self.text).1;
+        let section = section.split_once("======== report ").map_or(section, |(_, report)| report);
         section.lines().skip(1).filter(|line| !line.starts_with("DIRECTORY") && !line.contains(" | "))
     }
 
@@ -208,6 +209,7 @@ fn all_tests_of_a_failed_run_keep_their_directories() {
     assert_eq!(ran.directories().iter().filter(is_named).count(), 1, "{}", ran.text);
     // With `--show-output`, each test's section has the output of its own server.
     let (passed, failed) = ran.text.split_once("\nfailures:\n").unwrap();
+    let failed = failed.split_once("======== report ").unwrap().0;
     assert_eq!([passed, failed].map(|it| it.matches("Ready to accept").count()), [1, 1], "{}", ran.text);
 }
 
@@ -352,7 +354,7 @@ fn a_static_server_keeps_its_directory_until_the_executable_exits() {
 fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     let ran = run(&["static_1", "static_3", "static_4"]);
     ran.has(101, 1, 1).is_headed_by_the_crash("static_4_knows_only_its_port");
-    assert!(ran.text.contains(" of the whole executable:"), "{}", ran.text);
+    assert!(ran.text.contains(" shared with other tests:"), "{}", ran.text);
     // This test has a healthy server of its own, and its failure is not about a connection.
     let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
     assert!(ran.own_failure("wrong_by_panic").is_some(), "{}", ran.text);

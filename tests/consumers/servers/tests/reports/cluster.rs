@@ -170,5 +170,5 @@ case!(a_yielding_spin_is_found_in_any_failure, does_not_catch_up("follower_spins
 case!(a_task_has_disappeared, does_not_catch_up("vanished_task", "put"), |report: Report| {
     assert_eq!(report.head(), Head::Unknown);
     let fact = report.first_block().lines().find(|line| line.contains("`renew_leases`")).unwrap();
-    assert_eq!(fact.split('`').nth(1), Some(report.node(1)));
+    assert_eq!(fact.split('`').nth(1), Some(report.label(1)));
 });

@@ -21,6 +21,10 @@ async fn start(bug: &str) -> peer::Result<Vec<Peer>> {
         let (exec, shutdown) =
             (env!("CARGO_BIN_EXE_ledger"), Shutdown::Graceful(if bug == "hung_stop" { GRACE } else { PATIENT }));
         nodes.push(ct_peer!({ exec: exec, args: args, env: env, ports: [("rpc", port)], shutdown: shutdown }).await?);
+        if at == 1 {
+            // This makes the warning a part of the set-up.
+            nodes[0].wait_for_line("is slow").await?;
+        }
     }
     for node in &nodes {
         for other in nodes.iter().filter(|other| other.name() != node.name()) {
@@ -65,8 +69,8 @@ async fn reads_its_blob() -> peer::Result {
 
 case!(logged_warnings_are_facts, reads_its_blob(), |report: Report| {
     assert_eq!(report.head(), Head::Unknown);
-    assert!(has_fact(&report, &[report.node(1), "failed to persist blob: No such file or directory"]));
-    assert!(has_fact(&report, &["the heartbeat is slow"]));
+    assert!(has_fact(&report, &[report.label(1), "failed to persist blob: No such file or directory"]));
+    assert!(!has_fact(&report, &["the heartbeat is slow"]));
 });
 
 /// Whether one line before the failure has all these parts.
@@ -109,7 +113,7 @@ async fn asks_a_killed_node() -> peer::Result {
 }
 
 case!(the_faults_of_the_test_explain_errors_and_absent_nodes, asks_a_killed_node(), |report: Report| {
-    let (stopped, killed) = (report.node(1), report.node(2));
+    let (stopped, killed) = (report.label(1), report.label(2));
     assert!(has_fact(&report, &[stopped, &Reason::Stopped.to_string(), killed, &Reason::Killed(9).to_string()]));
     assert!(has_fact(&report, &[killed, "`kill`", stopped]));
     assert!(has_fact(&report, &["127.0.0.1:", "\"rpc\"", killed]));
@@ -126,7 +130,7 @@ async fn declares_a_port_in_vain() -> peer::Result {
 }
 
 case!(a_port_without_a_listener_is_named, declares_a_port_in_vain(), |report: Report| {
-    assert!(has_fact(&report, &["\"admin\"", report.node(0)]) && !report.text.contains("\"rpc\""));
+    assert!(has_fact(&report, &["\"admin\"", report.label(0)]) && !report.text.contains("\"rpc\""));
 });
 
 case!(a_hung_stop_is_sampled, async { Ok(start("hung_stop").await?[1].stop().await?) }, |report: Report| {

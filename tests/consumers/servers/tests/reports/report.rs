@@ -107,6 +107,11 @@ impl Report {
         self.field(&format!("/nodes/{at}/name")).split('@').next().unwrap()
     }
 
+    /// What the report calls a node.
+    pub fn label(&self, at: usize) -> &str {
+        self.field(&format!("/nodes/{at}/label"))
+    }
+
     /// What could not be inspected, on any node.
     pub fn notes(&self) -> String {
         list(&self.summary["nodes"]).flat_map(|node| list(&node["notes"])).filter_map(Value::as_str).collect()

@@ -57,7 +57,7 @@ fn the_report_is_last_and_the_same_under_both_runners() {
         let [libtest, nextest] = [false, true].map(|as_nextest| {
             let text = section(&[name], as_nextest);
             let (report, rest) = text[text.find("test `").expect(&text)..].split_once("its bundle: ").expect(&text);
-            assert!(report.contains("sh: running") && report.contains("| INFO unit=cents"), "{text}");
+            assert!(report.contains("1 node: sh ") && report.contains("| INFO unit=cents"), "{text}");
             assert!(
                 rest.lines().skip(1).all(|line| line.starts_with("rerun: ")) && !text.contains("farewell"),
                 "{text}"

@@ -19,9 +19,13 @@ case!(a_spin_outlasts_its_client, hides_error(Server::Shop, "busy_loop", "pages"
     report.begins_with(Head::Spin, "busy_loop");
 });
 
-case!(an_ended_request_is_a_note, hides_error(Server::Shop, "forgotten_notify", "reserve"), |report: Report| {
-    assert!(report.head() == Head::Nothing && report.comments_on("forgotten_notify"));
-});
+case!(
+    a_request_that_has_just_ended_is_a_path,
+    hides_error(Server::Shop, "forgotten_notify", "reserve"),
+    |report: Report| {
+        report.begins_with(Head::Request, "forgotten_notify");
+    }
+);
 
 #[remote]
 async fn await_a_row() {

@@ -194,7 +194,7 @@ fn an_exit_outside_the_teardown_still_fails_the_test() {
             std::fs::read_to_string(page[page.find('/').unwrap()..].replace("index.html", "summary.json")).unwrap();
         assert!(summary.contains(r#""verdict":"crashed""#) && section.contains(text), "{section}");
     };
-    says("goes_on_after_a_drop", "note: the test had just dropped `failures-others-goes_on_after_a_drop-");
+    says("goes_on_after_a_drop", "note: the test had just dropped `notes#1`");
     says("kills_the_leader", "the leader is gone");
     says("drops_a_connection", "the reason may be that the test dropped something that it needs");
 }

@@ -129,3 +129,10 @@ fn neither_a_panic_nor_a_later_line_is_a_fact() {
     ];
     lists(&lines, None, &[(Kind::New, "no leader")]);
 }
+
+#[test]
+fn bursts_are_periodic_and_a_back_off_is_not() {
+    let retries = [200, 1200, 3200, 7200].map(|at| (at, "api", "WARN retrying")).to_vec();
+    let lines = [timer("api", "WARN no metrics").repeat(2), retries].concat();
+    lists(&lines, None, &[(Kind::New, "retrying"), (Kind::PeriodicWarning, "no metrics")]);
+}
