@@ -6,7 +6,7 @@ use std::thread::{self, ThreadId};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sanitize;
-use peer_report::facts::line::Line;
+use peer_report::facts::line::{Line, LineKind};
 use peer_report::problem::Problem;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::Rendered;
@@ -69,7 +69,7 @@ impl PlainReport {
     /// Adds the lines of `output` that came after the failure to the bundle.
     pub(crate) fn save_teardown(&self, output: &[Line]) {
         let Some(Attempt { bundle, took, labels, .. }) = self.report.attempts.last() else { return };
-        let later = output.iter().filter(|line| line.at > *took);
+        let later = output.iter().filter(|line| line.at > *took && line.kind == LineKind::Output);
         let text: String = later.map(|line| notes::live(labels.of(&line.node), &format!("{line}\n"))).collect();
         if let Some(file) =
             bundle.page.as_ref().filter(|_| !text.is_empty()).map(|page| page.with_file_name("teardown.txt"))
@@ -81,6 +81,9 @@ impl PlainReport {
 
     /// Prints the report directly to standard error, for use after libtest has printed its own output.
     pub(crate) fn print(&self) {
+        if runner::is_nextest() {
+            return plain::print(&self.set_apart());
+        }
         plain::print(&format!("\n---- {} ----\n{}", self.report.name, self.text.trim_end()));
     }
 

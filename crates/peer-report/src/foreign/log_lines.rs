@@ -7,8 +7,8 @@
 //! | its level is `ERROR`, `FATAL`, `PANIC`, `CRITICAL`, `SEVERE` or the like | an error |
 //! | its level is `WARN` | a warning |
 //! | it has a lower level | neither |
-//! | it has no level | an error if it is worded as one: `accept failed: ..`, `failed to ..`, `.. (os error 24)`, `..: Connection refused`, an exception of Python or Java, a panic of Go |
-//! | Redis marks it with `#` | an error if it is worded as one, and otherwise a warning |
+//! | it has no level | an error if it is worded as one: `accept failed: ..`, `failed to ..`, `.. (os error 24)`, `..: Connection refused`, an exception of Python, Java or Elixir, a panic of Go |
+//! | Redis marks it with `#` | an error if it is worded as one, and otherwise a warning, except for the checks of its start |
 //! | it has PostgreSQL's `LOG` | a warning if it is worded as an error |
 //! | a warning or a `LOG` says that descriptors, memory or disk space ran out, or that a signal has ended a process | an error |
 
@@ -86,6 +86,7 @@ fn level(entry: &LogEntry<'_>) -> Level {
     match entry.level {
         Some(Written::Error) => Level::Error,
         Some(Written::Info) => Level::Info,
+        Some(Written::ErrorOrWarning) if wording::is_redis_greeting(entry.message) => Level::Info,
         None | Some(Written::ErrorOrWarning) if wording::is_error(entry.message) => Level::Error,
         None => Level::Info,
         Some(_) if is_grave() => Level::Error,

@@ -168,9 +168,10 @@ impl<'a> Details<'a> {
             None => Vec::new(),
         };
         let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
-        let _ = match self.lines().count() {
+        // Whether the lines of the teardown are known yet depends on the runner.
+        let _ = match self.lines().filter(|line| self.failed_at.is_none_or(|at| line.at <= at)).count() {
             _ if lines.is_empty() => return String::new(),
-            all if all == lines.len() => writeln!(text, ":"),
+            all if all <= lines.len() => writeln!(text, ":"),
             all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
         };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));

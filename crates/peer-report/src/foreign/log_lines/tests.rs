@@ -75,6 +75,7 @@ const ERRORS: &[(&str, &str)] = &[
     ("fatal error: concurrent map writes", "fatal error: concurrent map writes"),
     ("2026/12/26 13:20:20 accept tcp [::]:80: too many open files", "accept tcp [::]:80: too many open files"),
     // No logger
+    ("** (RuntimeError) no quorum", "** (RuntimeError) no quorum"),
     ("error: no such option", "no such option"),
     ("kv: error: no such option", "no such option"),
     ("accept failed: Too many open files (os error 24)", "accept failed: Too many open files (os error 24)"),
@@ -146,7 +147,13 @@ fn a_line_that_only_mentions_an_error_is_none() {
     for line in OTHERS {
         assert_ne!(Logged::of(line).level, Level::Error, "{line}");
     }
-    for line in ["no WARN so far", "step 2 # of 3 is done", "Dec 26 13:20:20.123 DEBG failed to find a snapshot"] {
+    for line in [
+        "7:M 26 Dec 2026 13:31:49.570 # Server initialized",
+        "7:M 26 Dec 2026 13:31:49.570 # WARNING Memory overcommit must be enabled!",
+        "no WARN so far",
+        "step 2 # of 3 is done",
+        "Dec 26 13:20:20.123 DEBG failed to find a snapshot",
+    ] {
         assert_eq!(Logged::of(line).level, Level::Info, "{line}");
     }
 }

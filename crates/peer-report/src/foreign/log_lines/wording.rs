@@ -21,7 +21,8 @@ const SYSTEM_ERRORS: [&str; 10] = [
     "no route to host",
 ];
 
-const BEGINNINGS: [&str; 10] = [
+const BEGINNINGS: [&str; 11] = [
+    "** (",
     "exception in thread ",
     "fatal error",
     "error while ",
@@ -47,6 +48,11 @@ const DEATHS: [&str; 2] = [" terminated by signal ", " exited on signal "];
 pub(super) fn is_grave(message: &str) -> bool {
     let message = message.to_ascii_lowercase();
     SHORTAGES.iter().chain(&DEATHS).any(|words| message.contains(words))
+}
+
+/// Whether Redis logs this at each start. It listens by then, so the message may follow the set-up of a test.
+pub(super) fn is_redis_greeting(message: &str) -> bool {
+    message == "Server initialized" || message.starts_with("WARNING")
 }
 
 pub(super) fn is_error(message: &str) -> bool {

@@ -358,7 +358,7 @@ fn a_test_that_fails_after_the_crash_of_a_static_server_reports_it() {
     // This test has a healthy server of its own, and its failure is not about a connection.
     let ran = run(&["static_1", "static_3", "wrong_by_panic"]);
     assert!(ran.own_failure("wrong_by_panic").is_some(), "{}", ran.text);
-    assert!(ran.reports()[0].contains("perhaps unrelated: `peer-"), "{}", ran.text);
+    assert!(ran.reports()[0].contains("perhaps unrelated: `redis-server#2`"), "{}", ran.text);
     let ran = run(&["static_1", "static_3"]);
     assert!(names_the_crash(&ran.has(0, 0, 0).text), "{}", ran.text);
 }

@@ -12,7 +12,7 @@ use std::process::Command;
 use labels::{BUGS, Bug, WRONG_TESTS};
 use serde_json::Value;
 
-/// The bugs whose decisive fact is logged at the level `INFO`. The first block must have that of every other bug.
+/// The bugs whose decisive fact is no warning or error. The first block must have that of every other bug.
 const UNEXPLAINED: [&str; 3] =
     ["quiet::a_screened_order_is_paid", "quiet::a_new_price_is_shown", "hangs::a_staging_shop_takes_payments"];
 
