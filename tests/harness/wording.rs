@@ -146,6 +146,8 @@ fn plain(text: &str) -> String {
         if let Some((before, command)) = line.split_once("rerun: ") {
             line = format!("{before}rerun: {}", without_runner(command));
         }
+        // Of two nodes that crash at once, either may be named first.
+        let line = line.replace("`node#1`", "`node#N`").replace("`node#2`", "`node#N`");
         lines.push(with_source(&without_names(&without_time(&line))));
     }
     lines.join("\n") + "\n"
