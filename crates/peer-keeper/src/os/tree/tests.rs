@@ -37,7 +37,9 @@ fn both_ways_of_searching_find_the_same() {
     // The inner shell may start its processes after the outer one has printed `ready`.
     let all = loop {
         let found = Search::default().below(&roots);
-        if found.len() == 5 || deadline.left().is_zero() {
+        // A child has the command line of its shell until it has called `exec`.
+        let has_started = found.iter().any(|found| command(found.seen.pid) == "sleep 101");
+        if found.len() == 5 && has_started || deadline.left().is_zero() {
             break found;
         }
         std::thread::yield_now();
