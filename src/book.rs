@@ -32,9 +32,6 @@ pages! {
 #[cfg(feature = "faults")]
 pages! {
     histories: "histories.md"
-    logs: "logs.md"
-    nemesis: "nemesis.md"
-    transactions: "transactions.md"
 }
 
 macro_rules! macros {

@@ -1,8 +1,12 @@
 //! The disk faults of the nemesis.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use support::{DEADLINE, SHORT, says};
+use support::campaigns::summary;
+use support::dumps::dumping;
+use support::{DEADLINE, Folder, SHORT, driven, run, says, until};
 
 #[remote]
 fn sync_a_file() -> peer::Result {
@@ -121,4 +125,90 @@ async fn only_the_targets_of_a_power_loss_need_disks(nodes: Nodes) -> peer::Resu
     }
     nodes[0].call(sync_file, ("data".to_owned(),)).await?;
     run(Nemesis::new(&both).schedule("peer schedule 1\npower_off 0 for 1ms\nend")).await
+}
+
+/// Syncs `first`, and at once leaves a mark outside the disk.
+#[remote]
+fn sync_and_mark(mark: std::path::PathBuf) -> peer::Result {
+    sync_file("first".into())?;
+    Ok(std::fs::write(mark, "")?)
+}
+
+/// Lets the fault hit that sync, and checks that the node has not passed it. Returns whether the file has survived.
+async fn is_saved_at(nodes: &Nodes, fault: Fault) -> peer::Result<bool> {
+    let (mark, hour) = (priv_dir()?.join("mark"), Duration::from_secs(3600));
+    let workload = async {
+        // The nemesis arms its triggers after the first poll of its workload.
+        tokio::task::yield_now().await;
+        nodes[0].cast(sync_and_mark, (mark.clone(),));
+        until("the fault", async || nodes[0].state() != PeerState::Running).await;
+        assert!(!mark.exists());
+        Ok(())
+    };
+    Nemesis::new(nodes).faults([fault]).lasting(hour..hour).run(hour, workload).await?;
+    Ok(nodes[0].priv_dir()?.join("first").exists())
+}
+
+#[peer_test(nodes = 1, disks, strict)]
+async fn a_trigger_holds_its_node_before_a_sync(nodes: Nodes) -> peer::Result {
+    assert!(!is_saved_at(&nodes, Fault::power_off().when_syncing("first")).await?);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, disks, strict)]
+async fn a_trigger_holds_its_node_after_a_sync(nodes: Nodes) -> peer::Result {
+    assert!(is_saved_at(&nodes, Fault::power_off().when_synced("first")).await?);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, disks, strict)]
+async fn a_held_sync_goes_on_after_a_fault_that_its_node_survives(nodes: Nodes) -> peer::Result {
+    let workload = async {
+        tokio::task::yield_now().await;
+        Ok(nodes[0].call(sync_a_file, ()).timeout(DEADLINE).await?)
+    };
+    let schedule =
+        "peer schedule 6\npause it for 1ms when syncing data\npause it for 1ms when synced data\nwait 1h\nend";
+    Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, workload).await
+}
+
+#[peer_test(nodes = 1, disks)]
+#[ignore = "another test runs it"]
+async fn has_a_node_without_a_disk(nodes: Nodes) -> peer::Result {
+    let both = [nodes[0].clone(), ct_peer!({ disk: false }).await?];
+    let brief = Duration::from_millis(1)..Duration::from_millis(1);
+    Nemesis::new(&both).gaps(brief.clone()).lasting(brief).run(Duration::ZERO, std::future::pending()).await
+}
+
+#[peer_test(weight = 2)]
+async fn a_default_fault_that_is_left_out_is_a_warning() {
+    run(&mut driven!("has_a_node_without_a_disk")).passed().says(&["warning (fault): ", "have no power loss"]);
+}
+
+/// Only the rounds after the first have something to tear. The third one ends the campaign.
+#[peer_test(nodes = 1, disks, strict)]
+#[ignore = "another test runs it"]
+async fn tears_late(nodes: Nodes) -> peer::Result {
+    static ROUNDS: AtomicUsize = AtomicUsize::new(0);
+    nodes[0].call(sync_a_file, ()).await?;
+    match ROUNDS.fetch_add(1, Ordering::Relaxed) {
+        0 => {}
+        1 => std::fs::write(nodes[0].priv_dir()?.join("data"), "unsynced")?,
+        _ => skip("enough"),
+    }
+    let brief = Duration::from_millis(1)..Duration::from_millis(1);
+    let nemesis = Nemesis::new(&nodes).faults([Fault::power_off().torn()]).gaps(brief.clone()).lasting(brief);
+    nemesis.run(Duration::ZERO, std::future::pending()).await
+}
+
+#[peer_test]
+async fn a_campaign_warns_only_if_no_round_has_torn_anything() {
+    let campaign = |time| {
+        let folder = Folder::new();
+        run(dumping(driven!("tears_late"), &folder).envs([("PEER_CAMPAIGN", time), ("PEER_JOBS", "1")]));
+        summary(&folder).unwrap().1
+    };
+    says(&campaign("1ms")["findings"], &["nothing was torn"]);
+    let longer = campaign("1h");
+    assert!(longer["findings"][0].is_null() && longer["warnings"][0].is_null(), "{longer}");
 }

@@ -92,4 +92,20 @@ async fn a_campaign_learns_a_trigger_from_the_log() {
     let (directory, summary) = summary(&folder).unwrap();
     assert_eq!(summary["findings"], json!([]));
     says(text(directory.join("index.html")), &["stopped after"]);
+    says(&summary["events"], &["entries of the log"]);
+}
+
+#[peer_test(weight = 2, timetrap = "off")]
+async fn an_interrupt_publishes_a_finding_before_the_other_runs_have_ended() {
+    for runner in BOTH {
+        let folder = Folder::new();
+        let run = start(campaign(runner, "1h", &folder), &["stuck_after_a_finding"], None);
+        until("a finding", async || summary(&folder).is_some_and(|(_, it)| it["findings"][0].is_object())).await;
+        run.terminate();
+        until("the stop", async || summary(&folder).is_some_and(|(_, it)| it["event"] == "stopped")).await;
+        let (ran, [(bundle, _)]) = (run.ended(), bundles(&folder));
+        let (_, last_lines) = ran.stderr.split_once("the campaign stopped after").expect(&ran.stderr);
+        says(last_lines, &["the finding of round 1: ", bundle.to_str().unwrap()]);
+        ran.says(&["this schedule was not measured"]);
+    }
 }

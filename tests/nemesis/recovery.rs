@@ -94,3 +94,42 @@ async fn clients_go_back_through_the_old_keys_after_a_fault(nodes: Nodes) -> pee
     let nemesis = playing(&nodes, "pause late for 1ms\nwait 1h");
     nemesis.role("late", || ready(nodes.first().filter(|_| newest.get() > 9))).run(Duration::ZERO, workload).await
 }
+
+#[peer_test(nodes = 1)]
+#[ignore = "another test runs it"]
+async fn trickles(nodes: Nodes) -> peer::Result {
+    let history = History::<Registers<u64>>::new();
+    let workload = history.clients(1, async |client| {
+        for reply in [Err("busy"), Err("busy"), Ok(())] {
+            client.write("x", 1, ready(reply)).await;
+        }
+    });
+    // A client pauses for 100 ms after an error, so it cannot have 20 successes.
+    playing(&nodes, "").recovery(Duration::from_millis(1500)).run(Duration::ZERO, workload).await
+}
+
+#[peer_test]
+async fn a_cluster_that_only_trickles_is_a_warning() {
+    run(&mut driven!("trickles")).passed().says(&["warning (history): the cluster hardly recovered"]);
+}
+
+#[peer_test(nodes = 1, allow = ["history"])]
+async fn a_schedule_makes_half_of_the_clients_patient_and_all_faster(nodes: Nodes) -> peer::Result {
+    let history = History::<Registers<u64>>::new().timeout(Duration::from_millis(1)).interval(Duration::from_secs(100));
+    let rounds = RefCell::new([0; 2]);
+    let clients = history.clients(2, async |client| {
+        client.read("x", pending::<Result<_, String>>()).await;
+        rounds.borrow_mut()[client.rank()] += 1;
+    });
+    let workload = async {
+        // The nemesis begins after the first poll of its workload.
+        tokio::task::yield_now().await;
+        tokio::select! {
+            result = clients => result,
+            () = until("three rounds", async || rounds.borrow().iter().any(|count| *count >= 3)) => Ok(()),
+        }
+    };
+    playing(&nodes, "client_patience 1h\nclient_pace 1000\nwait 1h").run(Duration::ZERO, workload).await?;
+    assert!(rounds.borrow().contains(&0), "{rounds:?}");
+    Ok(())
+}

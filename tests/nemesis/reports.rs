@@ -12,7 +12,7 @@ use support::dumps::{bundles, dumping, text};
 use support::outcomes::{failed_summary, faults_in};
 use support::{DEADLINE, Folder, Ran, driven, run, says};
 
-use crate::faults::playing;
+use crate::faults::{playing, server};
 use crate::histories::explanation;
 
 /// Outside a campaign, no file says how often a shrunk schedule has failed.
@@ -95,11 +95,38 @@ async fn the_seed_and_the_file_repeat_the_schedule() -> peer::Result {
 async fn shrinking_leaves_the_fault_that_matters() {
     let failed = fail(&[("PEER_SHRINK", "10m")]);
     let report = failed.ran.text();
-    says(report.lines().find(|line| line.contains("shrinking:")).expect(&report), &["0 faults, try 1 of 3: passed"]);
+    says(report.lines().rfind(|line| line.contains(", try ")).expect(&report), &["0 faults, try 3 of 3: passed"]);
     says(&report, &[&format!("shrunk to 1 fault, {ALWAYS_FAILED}\n    kill all for"), "1 failed"]);
+    says(&failed.summary["rerun"], &["PEER_NEMESIS=", "/shrunk.txt"]);
     let replayed = fail(&[("PEER_NEMESIS", failed.suggests("PEER_NEMESIS"))]);
     replayed.ran.says(&["injected 1 of 1 fault"]);
     assert_eq!(replayed.summary["violation"].as_str().unwrap(), failed.summary["violation"]);
+}
+
+/// The third run fails in any case. The others need three kills.
+#[peer_test]
+#[ignore = "another test runs it"]
+async fn rarely_fails() -> peer::Result {
+    static RUNS: AtomicUsize = AtomicUsize::new(0);
+    let nodes = [ct_peer!(server("echo >> boots")).await?];
+    Nemesis::new(&nodes).run(Duration::ZERO, std::future::pending()).await?;
+    let kills = text(nodes[0].priv_dir()?.join("boots")).len() - 1;
+    assert!(RUNS.fetch_add(1, Ordering::Relaxed) != 2 && kills < 3, "the data is lost");
+    Ok(())
+}
+
+#[peer_test]
+async fn a_rare_failure_is_retried_and_then_repeated_until_it_is_reliable() -> peer::Result {
+    let (folder, file) = (Folder::new(), priv_dir()?.join("played.txt"));
+    std::fs::write(&file, "peer schedule 1\nkill 0 for 1ms\nend")?;
+    let mut test = dumping(driven!("rarely_fails"), &folder);
+    let ran = run(test.env("PEER_NEMESIS", &file).env("PEER_SHRINK", "10m")).failed();
+    ran.says(&[&format!("1 fault, played 3 times, {ALWAYS_FAILED}")]);
+    let [(bundle, _)] = bundles(&folder);
+    let pasted = text(bundle.join("regression.txt"));
+    std::fs::write(file, pasted.split('"').nth(1).unwrap())?;
+    run(test.env("PEER_SHRINK", "off")).failed().says(&["the data is lost"]);
+    Ok(())
 }
 
 #[remote]

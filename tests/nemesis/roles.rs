@@ -1,9 +1,11 @@
 //! The roles that faults record, and those that they aim at without being asked to.
 
+use std::cell::Cell;
 use std::future::{pending, ready};
 
-use peer::nemesis::Nemesis;
+use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
+use peer_runtime::diag::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
 use support::{Folder, driven, run, says, variable};
 
@@ -64,4 +66,30 @@ async fn a_fault_keeps_its_ranks_if_their_role_is_vacant_or_its_lookup_hangs(nod
         .await?;
     assert!(nodes[0].os_pid() == before[0] && nodes[1].os_pid() != before[1]);
     Ok(())
+}
+
+#[peer_test(nodes = 3, strict)]
+async fn a_fault_on_the_same_node_does_not_follow_the_role(nodes: Nodes) -> peer::Result {
+    let (before, leader) = (Vec::from_iter(nodes.iter().map(Peer::os_pid)), Cell::new(2));
+    let nemesis = playing(&nodes, "start pause 0 for 2ms where leader is 0\nkill same node for 1ms");
+    nemesis.role("leader", || ready(nodes.get(leader.replace(1)))).run(Duration::ZERO, pending()).await?;
+    assert_eq!([0, 1, 2].map(|rank| nodes[rank].os_pid() != before[rank]), [false, false, true]);
+    Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
+#[ignore = "another test runs it"]
+async fn has_no_leader(nodes: Nodes) -> peer::Result {
+    let brief = Duration::from_millis(1)..Duration::from_millis(2);
+    let nemesis = Nemesis::new(&nodes).role("leader", || ready(None::<Peer>)).lasting(brief.clone()).gaps(brief);
+    nemesis.faults([Fault::defaults(), Fault::slow(0.9)]).run(Duration::ZERO, pending()).await
+}
+
+#[peer_test]
+async fn a_role_that_is_never_found_is_a_warning() {
+    let warning = Doubt::RoleNotFound("leader".into()).to_string();
+    run(&mut driven!("has_no_leader")).failed().says(&[&warning, "injected 5 of 5 faults"]);
+    // This seed aims no fault at a role.
+    let ran = run(driven!("has_no_leader").envs([("PEER_CAMPAIGN", "1ms"), ("PEER_SEED", "7")])).failed();
+    ran.says(&[&warning, "its faults: 1 kill, 1 pause, 1 slow 0.9"]);
 }

@@ -61,14 +61,14 @@ async fn a_trigger_can_aim_elsewhere_and_fire_during_another_fault() -> peer::Re
         .await
 }
 
-/// Fails if the node is killed right after it has restarted.
+/// Fails if the node is killed exactly twice. Neither fault does that alone, in any of the shrinker's numbers of passes.
 #[peer_test]
 #[ignore = "other tests run it"]
 async fn fragile_after_a_restart() -> peer::Result {
     let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
     let lines = "pause it for 1ms when never\npause 0 for 1ms\nkill it for 1ms when \"boot 2\"\nkill 0 for 1ms\npause 0 for 1ms";
     playing(&nodes, lines).run(Duration::ZERO, pending()).await?;
-    assert!(text(nodes[0].priv_dir()?.join("boots")).len() < 3, "it was killed twice");
+    assert!(text(nodes[0].priv_dir()?.join("boots")).len() != 3, "it was killed twice");
     Ok(())
 }
 
@@ -80,7 +80,7 @@ async fn a_triggered_fault_is_recorded_replayed_and_shrunk() {
     let [(bundle, _)] = bundles(&folder);
     assert_eq!(["played.txt", "schedule.txt"].map(|file| faults_in(bundle.join(file)).len()), [4, 5]);
     assert!(!text(bundle.join("played.txt")).contains("never"));
-    let shrunk = "peer schedule 4\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
+    let shrunk = "peer schedule 6\nrepeat 1\nwait 0ns\nkill it for 1ms when \"boot 2\" after 0ns\nwait 0ns\nkill 0 for 1ms\nwait 0ns\nend\n";
     assert_eq!(text(bundle.join("shrunk.txt")), shrunk);
     let mut replay = dumping(driven!("fragile_after_a_restart"), &folder);
     run(replay.env("PEER_NEMESIS", bundle.join("shrunk.txt"))).failed().says(&["it was killed twice"]);
@@ -107,4 +107,22 @@ async fn a_trigger_that_never_fires_is_one_warning_also_in_a_campaign() {
         let findings = summary(&strict).map(|(_, summary)| summary["findings"].as_array().unwrap().len());
         assert_eq!(findings, (!campaign.is_empty()).then_some(1), "{}", ran.stderr);
     }
+}
+
+#[peer_test(strict)]
+async fn a_repeated_schedule_goes_on_until_its_trigger_has_fired() -> peer::Result {
+    let nodes = [ct_peer!(server("echo >> boots; echo boot $(wc -l < boots)")).await?];
+    playing(&nodes, "repeat 2\npause it for 1ms when \"boot 5\"\nkill 0 for 1ms")
+        .run(Duration::ZERO, pending())
+        .await?;
+    assert_eq!(text(nodes[0].priv_dir()?.join("boots")).len(), 5);
+    Ok(())
+}
+
+#[peer_test]
+async fn a_repeated_schedule_warns_if_its_trigger_fires_in_no_pass() -> peer::Result {
+    let file = priv_dir()?.join("shrunk.txt");
+    std::fs::write(&file, "peer schedule 6\nrepeat 2\nkill it for 1ms when never\npause 0 for 1ms\nend")?;
+    run(driven!("waits_in_vain").env("PEER_NEMESIS", file)).passed().says(&["never fired", "injected 12 faults"]);
+    Ok(())
 }

@@ -1,14 +1,37 @@
 //! What a disk tells its owner, who turns it into the caveats and the timeline of a report.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use peer_report::facts::disk::sync_fault::SyncFault;
 
 /// Receives the events of one disk, on the thread of that disk.
 pub type Observer = Box<dyn FnMut(Event) + Send>;
 
-/// Receives the relative path of each completed sync, on the thread of the disk, for as long as it returns true.
-pub type SyncFollower = Box<dyn FnMut(&Path) -> bool + Send>;
+/// Receives the relative path of each sync at both its moments, on the thread of the disk, for as long as it returns true.
+/// A clone of the hold makes the sync wait there.
+pub type SyncFollower = Box<dyn FnMut(&Path, Moment, &Arc<SyncHold>) -> bool + Send>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Moment {
+    /// The sync has begun, and has saved nothing yet.
+    Before,
+    /// The sync has saved its data, and has not returned yet.
+    After,
+}
+
+/// Keeps the syncs of a disk waiting until it is dropped, but for no more than a few seconds.
+#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use it")]
+pub struct SyncHold(pub(crate) Wake);
+
+/// Wakes the thread of the disk.
+pub(crate) type Wake = Arc<dyn Fn() + Send + Sync>;
+
+impl Drop for SyncHold {
+    fn drop(&mut self) {
+        (self.0)();
+    }
+}
 
 #[derive(Debug)]
 pub enum Event {

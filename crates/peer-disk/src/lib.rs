@@ -21,7 +21,7 @@ mod os;
 #[doc(hidden)]
 mod simulated;
 
-pub use event::{Event, Observer, SyncFollower};
+pub use event::{Event, Moment, Observer, SyncFollower, SyncHold};
 #[cfg(not(linux_backend))]
 pub use none::Device;
 #[cfg(linux_backend)]

@@ -16,6 +16,7 @@ mod controller;
 mod device;
 mod faults;
 mod finder;
+mod followers;
 mod image;
 mod index;
 mod journal;

@@ -5,6 +5,7 @@
 mod board;
 mod builder;
 mod cluster;
+mod combination;
 mod conductor;
 mod coverage;
 mod crashes;
@@ -27,15 +28,20 @@ mod roles;
 mod schedule;
 mod settings;
 pub(crate) mod shrink;
+mod sightings;
 mod timeline;
 mod trial;
 mod triggers;
+mod untested;
 mod variation;
 mod words;
 
 pub use builder::Nemesis;
 pub use fault::Fault;
 pub(crate) use guide::Guide;
+pub(crate) use injection::Injection;
 pub(crate) use schedule::Schedule;
 pub(crate) use settings::{PLAYED_FILE, SCHEDULE_FILE, SHRINK, shrink_limit};
+pub(crate) use sightings::Sightings;
 pub(crate) use trial::{Fitness, Hunt, Plan, Trial, watch_histories};
+pub(crate) use untested::{Effects, Untested};

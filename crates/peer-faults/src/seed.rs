@@ -1,7 +1,7 @@
 //! Creates seeds. A seed also says how the nemesis draws from it, so that `PEER_SEED` alone repeats a schedule, and a new
 //! way of drawing changes no seed that was stored.
 //!
-//! A seed of version 2 or 3 is its version times 10^15, plus a number below 2^32. Any other number has version 1.
+//! A seed of versions 2 to 5 is its version times 10^15, plus a number below 2^32. Any other number has version 1.
 
 use rand::rand_core::UnwrapErr;
 use rand::rngs::{SysRng, Xoshiro256PlusPlus};
@@ -19,6 +19,10 @@ pub(crate) enum Drawing {
     WithRoles,
     /// Version 3, for the rounds of a campaign: the seed also varies the mix of faults and their timing.
     Varied,
+    /// Version 4: like version 2, but a trigger on a sync has no delay by default, and so holds that sync.
+    Holding,
+    /// Version 5, for the rounds of a campaign: like versions 3 and 4 together, with the additions of `combination.rs`.
+    Combined,
 }
 
 impl Drawing {
@@ -26,8 +30,14 @@ impl Drawing {
         match (seed / VERSION, u32::try_from(seed % VERSION)) {
             (2, Ok(_)) => Self::WithRoles,
             (3, Ok(_)) => Self::Varied,
+            (4, Ok(_)) => Self::Holding,
+            (5, Ok(_)) => Self::Combined,
             _ => Self::WithoutRoles,
         }
+    }
+
+    pub(crate) fn is_varied(self) -> bool {
+        matches!(self, Self::Varied | Self::Combined)
     }
 
     fn seed(self, number: u32) -> u64 {
@@ -35,6 +45,8 @@ impl Drawing {
             Self::WithoutRoles => 0,
             Self::WithRoles => 2,
             Self::Varied => 3,
+            Self::Holding => 4,
+            Self::Combined => 5,
         };
         version * VERSION + u64::from(number)
     }
@@ -48,7 +60,7 @@ impl Drawing {
 }
 
 pub(crate) fn fresh() -> u64 {
-    Drawing::WithRoles.seed(UnwrapErr(SysRng).next_u32())
+    Drawing::Holding.seed(UnwrapErr(SysRng).next_u32())
 }
 
 #[cfg(test)]
@@ -62,8 +74,9 @@ mod tests {
         for seed in [0, 7, u32::MAX.into(), 1_798_700_000_000, 2 * VERSION - 1, 2 * VERSION + (1 << 32), u64::MAX] {
             assert_eq!(Drawing::of(seed), Drawing::WithoutRoles, "{seed}");
         }
-        assert_eq!(Drawing::of(fresh()), Drawing::WithRoles);
-        for drawing in [Drawing::WithoutRoles, Drawing::WithRoles, Drawing::Varied] {
+        assert_eq!(Drawing::of(fresh()), Drawing::Holding);
+        for drawing in [Drawing::WithoutRoles, Drawing::WithRoles, Drawing::Varied, Drawing::Holding, Drawing::Combined]
+        {
             assert_eq!(Drawing::of(drawing.of_round(7, 2)), drawing);
         }
     }

@@ -3,12 +3,15 @@
 //! Each of these runs needs fresh nodes, so the whole attempt is repeated. It receives its seed or its schedule in its
 //! `Trial`.
 
+mod agenda;
+mod attempt;
 mod campaign;
 mod cause;
 mod evidence;
 mod rerun;
+mod shrinking;
 mod tally;
 
+pub(crate) use attempt::attempt;
 pub(crate) use campaign::campaign;
 pub(crate) use evidence::add_evidence;
-pub(crate) use rerun::attempt;

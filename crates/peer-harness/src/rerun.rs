@@ -16,8 +16,10 @@
 //! There is no command for a hook, for a doctest, or for a test that ran after others of its `sequence`.
 
 use std::env;
+use std::path::Path;
 
 use peer_base::util::{name, setting};
+use peer_report::facts::replay::NEMESIS;
 use peer_runtime::util::cargo::test_target::{self, Build, Built};
 
 use super::declare::Test;
@@ -57,10 +59,17 @@ impl Ignored {
 }
 
 /// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the seed of the test's
-/// faults.
-pub(crate) fn with_variables(test: &str, ignored: Ignored, seed: Option<u64>) -> Option<String> {
+/// faults, and `schedule` replaces the file of `PEER_NEMESIS`.
+pub(crate) fn with_variables(
+    test: &str,
+    ignored: Ignored,
+    seed: Option<u64>,
+    schedule: Option<&Path>,
+) -> Option<String> {
+    let value =
+        |name| schedule.filter(|_| name == NEMESIS).map(|it| it.display().to_string()).or_else(|| setting::text(name));
     let seed = ("PEER_SEED", seed.map(|seed| seed.to_string()).or_else(|| setting::text("PEER_SEED")));
-    let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, setting::text(name))));
+    let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, value(name))));
     let variables: String =
         variables.filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?)))).collect();
     Some(variables + &command(test, ignored)?)

@@ -1,5 +1,6 @@
 //! The summary of a campaign, as data, as a line and as JSON. `docs/src/formats.md` documents the fields.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub struct Campaign {
     /// The failures whose cause has no finding, because there are too many.
     pub unlisted: usize,
     pub meetings: Vec<Meeting>,
+    /// The rare log messages and the synced files, named as the events of a schedule.
+    pub events: BTreeMap<String, Seen>,
     /// The first warning of each kind, and how many there were.
     pub warnings: Vec<(String, usize)>,
     /// The path of the summary's page, once it is written.
@@ -52,17 +55,23 @@ pub struct Finding {
     pub after: Duration,
     /// The page of its bundle.
     pub bundle: Option<PathBuf>,
+    /// While `is_shrinking` is set, this is the best result so far.
     pub shrunk: Option<Shrunk>,
+    pub is_shrinking: bool,
 }
 
 /// The name of the shrunk schedule in a bundle.
 pub const SHRUNK_FILE: &str = "shrunk.txt";
+/// The name of the file with the lines for a regression test.
+pub const REGRESSION_FILE: &str = "regression.txt";
 
 /// What the shrinker has found.
 #[derive(Clone, Debug, Default)]
 pub struct Shrunk {
     pub schedule: String,
-    pub faults: usize,
+    pub faults: Vec<String>,
+    /// How often the schedule plays its faults at least.
+    pub passes: u32,
     /// Whether the search tried all candidates before its time ran out.
     pub is_complete: bool,
     /// The schedule has failed in `failed` of `runs`. `is_measured` is false if the time ran out during these runs.
@@ -73,12 +82,33 @@ pub struct Shrunk {
 
 impl Shrunk {
     pub fn summary(&self) -> String {
-        let Self { faults, is_complete, failed, runs, is_measured, .. } = *self;
+        let Self { ref faults, passes, is_complete, failed, runs, is_measured, .. } = *self;
         let how = if is_complete { "shrunk to" } else { "shrinking stopped early with" };
         let rate =
             if runs == 0 { String::new() } else { format!(", which failed {failed} of {}", counted(runs, "run")) };
         let rest = if runs == 0 || is_measured { "" } else { " before the time ran out" };
-        format!("{how} {}{rate}{rest}", counted(faults, "fault"))
+        let passes = if passes > 1 { format!(", played {passes} times") } else { String::new() };
+        format!("{how} {}{passes}{rate}{rest}", counted(faults.len(), "fault"))
+    }
+
+    /// Says how often the schedule has failed.
+    pub fn rate(&self) -> String {
+        match self.runs {
+            0 => "this schedule was not measured".to_owned(),
+            runs => format!("this schedule failed in {} of {}", self.failed, counted(runs, "run")),
+        }
+    }
+
+    /// Returns the name and the text of each file for the bundle.
+    pub fn files(&self) -> [(&'static str, String); 2] {
+        let mut fence = "#".to_owned();
+        while self.schedule.contains(&format!("\"{fence}")) {
+            fence.push('#');
+        }
+        let lines: String = self.schedule.lines().flat_map(|line| ["    ", line, "\n"]).collect();
+        let advice = "For a regression test, copy the test, and paste this call before the `.run(..)` of its nemesis.";
+        let call = format!("// {advice}\n// With the bug, {}.\n.schedule(r{fence}\"\n{lines}\"{fence})\n", self.rate());
+        [(SHRUNK_FILE, self.schedule.clone()), (REGRESSION_FILE, call)]
     }
 
     fn json(&self) -> Object<'_> {
@@ -102,6 +132,13 @@ pub struct Meeting {
     pub failed: usize,
 }
 
+/// How often an event has occurred, and in how many rounds.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Seen {
+    pub count: usize,
+    pub rounds: usize,
+}
+
 /// Writes a number with its noun: `1 fault`, `2 faults`.
 pub fn counted(count: usize, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
@@ -121,7 +158,8 @@ impl Campaign {
     pub fn brief(&self) -> String {
         let failed =
             if self.failed > 0 { format!(" in {}", counted(self.failed, "failed round")) } else { String::new() };
-        format!("{}, {}{failed}", counted(self.rounds, "round"), counted(self.findings.len(), "finding"))
+        let shrinking = if self.findings.iter().any(|it| it.is_shrinking) { "; shrinking" } else { "" };
+        format!("{}, {}{failed}{shrinking}", counted(self.rounds, "round"), counted(self.findings.len(), "finding"))
     }
 
     /// Describes the progress or the end in one line.
@@ -136,7 +174,24 @@ impl Campaign {
         format!("the campaign {time}: {brief}; {faults} beside {operations}; PEER_SEED={}", self.seed)
     }
 
+    /// Counts the faults by their kind, their role and their event, in one line.
+    pub fn coverage(&self) -> String {
+        let by = |name: fn(&Meeting) -> &str| {
+            let mut counts = BTreeMap::<&str, usize>::new();
+            self.meetings.iter().for_each(|meeting| *counts.entry(name(meeting)).or_default() += meeting.count);
+            counts.into_iter().filter(|(name, _)| !name.is_empty())
+        };
+        let kinds = Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} {fault}")));
+        let roles: String = by(|it| &it.role).map(|(role, count)| format!("; {count} hit `{role}`")).collect();
+        let (events, triggered) = (by(|it| &it.event).count(), by(|it| &it.event).map(|it| it.1).sum::<usize>());
+        let events = (events > 0).then(|| format!("; {triggered} followed {}", counted(events, "different event")));
+        format!("its faults: {}{roles}{}", kinds.join(", "), events.unwrap_or_default())
+    }
+
     pub fn json(&self) -> Object<'_> {
+        let events = self.events.iter().map(|(event, Seen { count, rounds })| {
+            Object::default().with("event", &**event).with("count", *count).with("rounds", *rounds)
+        });
         let state = match self.state {
             State::Running => "running",
             State::Over => "over",
@@ -158,11 +213,17 @@ impl Campaign {
             .with_all("findings", self.findings.iter().map(Finding::json))
             .with("unlisted", self.unlisted)
             .with_all("meetings", self.meetings.iter().map(Meeting::json))
+            .with_all("events", events)
             .with_all("warnings", warnings)
     }
 }
 
 impl Finding {
+    /// Returns the final result of the shrinker.
+    pub fn settled(&self) -> Option<&Shrunk> {
+        self.shrunk.as_ref().filter(|_| !self.is_shrinking)
+    }
+
     /// The path of the bundle's directory, relative to that of the summary. It stays valid in a CI artifact.
     pub(crate) fn directory(&self) -> Option<String> {
         let name = self.bundle.as_deref().and_then(Path::parent).and_then(Path::file_name)?;
@@ -177,7 +238,7 @@ impl Finding {
             .with("seed", self.seed)
             .with("after", self.after.as_secs_f64())
             .with_some("bundle", self.directory())
-            .with_some("shrunk", self.shrunk.as_ref().map(Shrunk::json))
+            .with_some("shrunk", self.settled().map(Shrunk::json))
     }
 }
 
@@ -190,5 +251,16 @@ impl Meeting {
             .with("count", self.count)
             .with("rounds", self.rounds)
             .with("failed", self.failed)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_text_of_a_trigger_ends_the_string_of_the_regression_test() {
+        let [_, (_, call)] = Shrunk { schedule: "when \"#1\"\n".into(), ..Shrunk::default() }.files();
+        assert!(call.ends_with(".schedule(r##\"\n    when \"#1\"\n\"##)\n"), "{call}");
     }
 }

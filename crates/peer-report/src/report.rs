@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use super::foreign::places;
 use super::problem::Problem;
 use super::verdict::{ShouldPanic, TestVerdict};
+use crate::campaign::{SHRUNK_FILE, Shrunk};
 use crate::cause::evidence::Evidence;
 use crate::cause::first_cause::Class;
 use crate::cause::ranking::{self, Diagnosis};
@@ -23,7 +24,7 @@ use crate::facts::files::{Core, Excerpt, FileEntry};
 use crate::facts::labels::Labels;
 use crate::facts::line::Line;
 use crate::facts::place::RunningFunction;
-use crate::facts::replay::Replay;
+use crate::facts::replay::{NEMESIS, Replay};
 use crate::facts::timeline::{BandSpan, TestActivity};
 
 /// How many lines of output, of all nodes together, a repeated backtrace may span.
@@ -141,6 +142,10 @@ pub struct BundleFacts {
     pub workloads: Vec<(String, Vec<Period>)>,
     /// How to replay the schedule of a nemesis, or the crash state of an exploration.
     pub replay: Option<Replay>,
+    /// The line below the command that reruns the test.
+    pub rerun_note: Option<String>,
+    /// The page of the test's campaign.
+    pub campaign: Option<PathBuf>,
     /// The names of further files in the bundle.
     pub attachments: Vec<String>,
     pub files: Vec<FileEntry>,
@@ -218,6 +223,16 @@ impl Report {
 }
 
 impl Attempt {
+    /// Describes the shrunk schedule, and lets the command that reruns the test play it.
+    pub fn add_shrunk(&mut self, shrunk: &Shrunk) {
+        self.comments.push(shrunk.faults.iter().fold(shrunk.summary(), |text, fault| text + "\n  " + fault));
+        for replay in self.bundle.replay.iter_mut().filter(|replay| replay.variable == NEMESIS) {
+            let can_shrink = !shrunk.is_complete || !shrunk.is_measured;
+            *replay =
+                Replay { file: SHRUNK_FILE, can_shrink, is_rerun: true, rate: Some(shrunk.rate()), ..replay.clone() };
+        }
+    }
+
     /// Ranks the evidence.
     pub fn diagnosis(&self) -> Diagnosis {
         self.evidence.as_ref().map(ranking::rank).unwrap_or_default()

@@ -45,6 +45,8 @@ struct List {
     early_receipts: VecDeque<(String, String)>,
     /// The peers whose last start has failed, newest first.
     failed_starts: VecDeque<String>,
+    /// If set, the caveats about faults are here instead of in `entries`.
+    deferred: Option<Vec<Caveat>>,
 }
 
 struct Entry {
@@ -63,7 +65,7 @@ struct Entry {
 impl Incidents {
     pub fn new(policy: Policy) -> Self {
         let (entries, end, early_receipts, failed_starts) = Default::default();
-        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts, failed_starts };
+        let list = List { entries, limit: 8 * KEPT, policy, end, early_receipts, failed_starts, deferred: None };
         Self { list: Mutex::new(list), changed: watch::channel(()).0 }
     }
 
@@ -116,6 +118,9 @@ impl Incidents {
 
     fn insert(&self, incident: Incident, in_check: Option<Concern>) {
         let mut list = self.list.lock();
+        if let Some((deferred, caveat)) = list.deferred.as_mut().zip(about_fault(&incident)) {
+            return deferred.push(caveat);
+        }
         if let Incident::Printed(printed) = &incident
             && let Some(at) = list.early_receipts.iter().position(|(node, at)| is_panic_at(printed, node, at))
         {
@@ -147,6 +152,18 @@ impl Incidents {
         let caveat = Caveat::new(doubt);
         self.add(Incident::Caveat(caveat.clone()));
         caveat
+    }
+
+    /// Keeps all further caveats about faults out of this scope's verdict. The caller must judge them.
+    pub fn defer_fault_caveats(&self) {
+        self.list.lock().deferred.get_or_insert_default();
+    }
+
+    /// Returns the deferred caveats about faults, or else all of them. Some may be withdrawn.
+    pub fn fault_caveats(&self) -> Vec<Caveat> {
+        let list = self.list.lock();
+        let all = || list.entries.iter().filter_map(|entry| about_fault(&entry.incident)).collect();
+        list.deferred.clone().unwrap_or_else(all)
     }
 
     /// Records that the test has received a panic as an error. The node has printed that panic exactly once.
@@ -366,6 +383,11 @@ impl List {
         });
         self.limit = self.limit.max(2 * self.entries.len());
     }
+}
+
+fn about_fault(incident: &Incident) -> Option<Caveat> {
+    let Incident::Caveat(caveat) = incident else { return None };
+    (Warning::of_doubt(caveat.doubt()) == Warning::Fault).then(|| caveat.clone())
 }
 
 /// Compares only the file and the line, because some panic hooks print no column.

@@ -69,6 +69,7 @@ pub enum Warning {
     /// - It has operations that no `check` or `verdict` has seen.
     /// - A client had no success after the last fault of the nemesis, or in the second half of `lasting`, and none
     ///   later.
+    /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20 succeeded.
     /// - A client's last read of a set or a log was incomplete, and did not count.
     /// - `finally` did not restart a peer that the test had killed, because another peer has taken its name.
     /// - Every read of the transactions returned an empty list.
@@ -77,6 +78,8 @@ pub enum Warning {
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or silenced by
     ///   another fault each time.
     /// - The event for which a fault waited never occurred.
+    /// - A role of the default faults, or any role in a campaign, never had a node.
+    /// - The default faults had no power loss, because only some nodes have disks.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.
     /// - No process read a clock during its fault, a process did not get its clock, or it made a system call that does
@@ -117,9 +120,11 @@ impl Warning {
             Killed { .. } => Self::Stop,
             NotInspected { .. } => Self::Inspection,
             UnclearAnswer { .. } => Self::Answer,
-            UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | NotRestarted(_) => Self::History,
+            UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | Trickle { .. } | NotRestarted(_) => {
+                Self::History
+            }
             FaultNotRun(_) | FaultIdle(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
-            NoTraffic(_) | Overload { .. } => Self::Fault,
+            RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             ClockNotRead(_) | ClockMissed { .. } | ClockNotFollowed { .. } => Self::Fault,

@@ -24,6 +24,8 @@ pub enum Doubt {
     InHistory(String),
     /// A client of a workload had no success at its end. `last` describes the client's last error.
     SilentClient { client: usize, what: String, last: Option<String> },
+    /// Without any fault in effect, the clients had only a few successes within the time of a recovery.
+    Trickle { successes: usize, operations: usize, within: Duration },
     /// The final phase of a history left this killed node down, because another node has its name.
     NotRestarted(String),
     /// The nemesis ended before it injected this fault.
@@ -32,6 +34,10 @@ pub enum Doubt {
     FaultIdle(String),
     /// The nemesis never injected this fault, because its event did not occur while it was armed.
     TriggerNotFired(String),
+    /// The nemesis asked for this role, and never got a node.
+    RoleNotFound(String),
+    /// The default faults of the nemesis had no power loss, because only some nodes have disks, and this one has none.
+    PowerLossLeftOut(String),
     /// No fault of the nemesis's lane with these faults overlapped a fault of another lane.
     LaneAlone(String),
     /// A schedule file has `fault` begin during the faults `during`, but they were not in effect then.
@@ -141,6 +147,20 @@ impl fmt::Display for Doubt {
             Self::TriggerNotFired(fault) => {
                 write!(f, "the trigger `{fault}` of the nemesis never fired; check that a node produces its event")
             }
+            Self::Trickle { successes, operations, within } => write!(
+                f,
+                "the cluster hardly recovered: only {successes} of {operations} operations succeeded within {}, although \
+                 no fault was in effect",
+                display(*within)
+            ),
+            Self::RoleNotFound(role) => {
+                write!(f, "the nemesis never found a node with the role `{role}`, so it aimed no fault at that role")
+            }
+            Self::PowerLossLeftOut(node) => write!(
+                f,
+                "the default faults of the nemesis have no power loss, because `{node}` has no disk; give it one, leave \
+                 it out of `Nemesis::new`, or list the faults"
+            ),
             Self::LaneAlone(faults) => {
                 write!(f, "the lane of the nemesis with {faults} never overlapped a fault of another lane")
             }
@@ -264,7 +284,7 @@ impl Caveat {
         self.0.is_withdrawn.store(true, Ordering::Release);
     }
 
-    pub(crate) fn doubt(&self) -> &Doubt {
+    pub fn doubt(&self) -> &Doubt {
         &self.0.doubt
     }
 

@@ -54,6 +54,18 @@ async fn forgetful(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
+/// The first round fails, and no other run ends by itself.
+#[peer_test(nodes = 1)]
+#[ignore = "other tests run it"]
+async fn stuck_after_a_finding(nodes: Nodes) -> peer::Result {
+    static BEGUN: AtomicUsize = AtomicUsize::new(0);
+    if BEGUN.fetch_add(1, Ordering::Relaxed) > 0 {
+        pending::<()>().await;
+    }
+    brief(&nodes).run(Duration::ZERO, pending()).await?;
+    Err("the data is lost".into())
+}
+
 /// Passes. Its node prints a line after each restart.
 #[peer_test]
 #[ignore = "other tests run it"]

@@ -33,7 +33,7 @@ pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
     let ran = run.ended();
     assert_ne!(ran.code, Some(0));
     ran.says(&["the data is lost"]);
-    let ((directory, summary), [(bundle, _)]) = (summary(&folder).unwrap(), bundles(&folder));
+    let ((directory, summary), [(bundle, result)]) = (summary(&folder).unwrap(), bundles(&folder));
     let (finding, shrunk) = (&summary["findings"][0], text(bundle.join("shrunk.txt")));
     assert_eq!((summary["event"].as_str(), finding["shrunk"]["schedule"].as_str()), (Some("stopped"), Some(&*shrunk)));
     assert!(finding["shrunk"]["complete"] == true && finding["shrunk"]["failed"] == 10, "{summary}");
@@ -43,4 +43,10 @@ pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
         bundle.canonicalize().unwrap()
     );
     says(text(directory.join("index.html")), &["the data is lost", &shrunk]);
+    let (rerun, rate) = (result["rerun"].as_str().unwrap(), "this schedule failed in 10 of 10 runs");
+    says(rerun, &["PEER_NEMESIS=", bundle.join("shrunk.txt").to_str().unwrap()]);
+    ran.says(&[&format!("rerun: {rerun}"), rate, "its faults: "]);
+    says(text(bundle.join("regression.txt")), &[".schedule(r#\"", "kill ", rate]);
+    let link = format!("{}/index.html", directory.file_name().unwrap().display());
+    says(text(directory.join("../../index.html")), &[&link]);
 }

@@ -42,7 +42,10 @@ pub fn lines_like(text: &str, pattern: impl ToString) -> usize {
 pub fn faults_in(schedule: impl AsRef<Path>) -> Vec<String> {
     let schedule = text(schedule);
     let names = schedule.lines().skip(1).filter_map(|line| line.split_whitespace().find(|word| *word != "start"));
-    names.filter(|name| !["wait", "end"].contains(name)).map(str::to_owned).collect()
+    names
+        .filter(|name| !["wait", "end", "repeat", "client_patience", "client_pace"].contains(name))
+        .map(str::to_owned)
+        .collect()
 }
 
 /// Asserts that a nemesis failed because `node` went down for `reason`.

@@ -16,13 +16,14 @@ use tokio::sync::oneshot;
 
 use super::capture;
 use super::faults::{Faults, Remark};
+use super::followers::Followers;
 use super::image::Image;
 use super::journal::Ticket;
 use super::queue::{Call, PendingSync, Queue};
 use super::recorder::{LATENCY, Recorder};
 use super::restore::restore;
 use crate::crash::{Recording, SyncCall};
-use crate::event::{Event, SyncFollower};
+use crate::event::{Event, Moment};
 use crate::os::{self, Created, Creation, Effect, Inode};
 
 pub(super) type Job = Box<dyn FnOnce(&mut Controller) + Send>;
@@ -36,7 +37,9 @@ pub(super) struct Controller {
     pub(super) watchers: Vec<oneshot::Sender<PathBuf>>,
     /// The callers that each wait to complete one held sync.
     pub(super) steps: VecDeque<oneshot::Sender<PathBuf>>,
-    pub(super) followers: Vec<SyncFollower>,
+    pub(super) followers: Followers,
+    /// The completed syncs that a follower holds.
+    unanswered: Vec<(Call, Answer)>,
     /// The first error after which the image may be missing synced data. Once this is set, the peer keeps running, but
     /// any request for a power loss fails.
     problem: Option<io::Error>,
@@ -55,7 +58,8 @@ impl Controller {
             recorder: None,
             steps: VecDeque::new(),
             watchers: Vec::new(),
-            followers: Vec::new(),
+            followers: Followers::default(),
+            unanswered: Vec::new(),
             problem: None,
             synced_outside: None,
             has_synced: false,
@@ -64,7 +68,7 @@ impl Controller {
 
     pub(super) fn run(mut self, jobs: &Receiver<Job>) {
         loop {
-            let idle = self.advance();
+            let idle = self.advance().min(self.answer_held());
             let is_stalled = self.pending.oldest().is_some() && self.faults.sync().is_some();
             self.faults.switches.is_stalled.store(is_stalled, Ordering::Relaxed);
             match jobs.recv_timeout(idle) {
@@ -97,6 +101,16 @@ impl Controller {
         Duration::MAX
     }
 
+    /// Answers the completed syncs once no follower holds them. Returns the time until it has to look again.
+    fn answer_held(&mut self) -> Duration {
+        let left = self.followers.held_for();
+        if !left.is_zero() {
+            return left;
+        }
+        self.unanswered.drain(..).for_each(|(call, answer)| _ = self.pending.answer(&call, answer));
+        Duration::MAX
+    }
+
     /// Serves the callers that wait for a held sync. Sending fails if a caller has stopped waiting, which is harmless.
     fn serve_hold(&mut self) {
         self.steps.retain(|step| !step.is_closed() && !self.faults.switches.is_off.load(Ordering::Acquire));
@@ -110,6 +124,7 @@ impl Controller {
     /// Completes the syncs that have waited for `delay`. Returns the time until the next one has.
     fn complete_after(&mut self, delay: Duration) -> Duration {
         while let Some(left) = self.pending.oldest().map(|sync| delay.saturating_sub(sync.since.elapsed())) {
+            let left = left.max(self.followers.held_for());
             if !left.is_zero() {
                 return left;
             }
@@ -129,10 +144,15 @@ impl Controller {
         self.record(&sync);
         self.image.journal.complete(sync.ticket);
         self.apply_all(&sync.call, &sync.effects);
-        self.followers.retain_mut(|follower| follower(&sync.path));
+        self.followers.tell(&sync.path, Moment::After);
         // The image records this sync, so skip the slow sync of the real disk.
         let is_done = self.problem.is_none() && os::is_plain_sync(&sync.call.notification);
-        self.pending.answer(&sync.call, if is_done { Answer::Value(0) } else { Answer::Continue })
+        let answer = if is_done { Answer::Value(0) } else { Answer::Continue };
+        if self.followers.held_for().is_zero() {
+            return self.pending.answer(&sync.call, answer);
+        }
+        self.unanswered.push((sync.call.clone(), answer));
+        sync.call.is_waiting()
     }
 
     fn fail_syncs(&mut self, drops_pages: bool) {
@@ -221,6 +241,7 @@ impl Controller {
             Ok(())
         });
         let ticket = begun.map_err(|error| self.fail(error)).unwrap_or_default();
+        self.followers.tell(&path, Moment::Before);
         self.pending.push(call, ticket, others, path);
     }
 

@@ -24,7 +24,7 @@ use crate::os::{is_plain_write, rules, synced_length};
 
 #[derive(Clone, Debug)]
 pub struct Device {
-    jobs: mpsc::Sender<Job>,
+    jobs: Arc<mpsc::Sender<Job>>,
     switches: Arc<Switches>,
     rules: Arc<[Rule]>,
 }
@@ -36,7 +36,7 @@ impl Device {
         let (faults, (jobs, inbox)) = (Faults::new(observer), mpsc::channel());
         let switches = Arc::clone(&faults.switches);
         threads::spawn("peer-disk", move || Controller::new(image, faults).run(&inbox))?;
-        Ok(Self { jobs, switches, rules: rules(is_fillable).into() })
+        Ok(Self { jobs: Arc::new(jobs), switches, rules: rules(is_fillable).into() })
     }
 
     /// Turns the power on for a new process. The result must receive the system calls of that process.
@@ -98,7 +98,10 @@ impl Device {
     }
 
     pub fn follow_syncs(&self, follower: SyncFollower) {
-        self.tell(|disk| disk.followers.push(follower));
+        // The thread of the disk ends with its last sender, so it must not own one.
+        let jobs = Arc::downgrade(&self.jobs);
+        let wake = move || drop(jobs.upgrade().map(|jobs| jobs.send(Box::new(|_| {}))));
+        self.tell(|disk| disk.followers.add(follower, Arc::new(wake)));
     }
 
     pub fn cancel_recording(&self) {

@@ -1,6 +1,7 @@
 //! Records the operations of one client.
 
 use std::fmt::{self, Display};
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -129,25 +130,39 @@ impl<C: Checker> Client<C> {
         request: impl Future<Output = Result<T, E>>,
         output: impl FnOnce(&T) -> C::Output,
     ) -> Option<T> {
-        let send =
-            async { (self.invoke(key, input), io_thread::within(Deadline::of_user(self.0.timeout), request).await) };
+        let send = async { (self.invoke(key, input), self.reply(request).await) };
         let (invocation, reply) = Poller::Library.runs(send).await;
         match reply {
-            Some(Ok(reply)) => {
+            Ok(Ok(reply)) => {
                 self.0.aborts_in_a_row.store(0, Ordering::Relaxed);
                 invocation.ok(output(&reply));
                 return Some(reply);
             }
-            Some(Err(error)) => match error.into() {
+            Ok(Err(error)) => match error.into() {
                 RequestError { is_aborted: true, why } => {
                     let is_stuck = self.0.aborts_in_a_row.fetch_add(1, Ordering::Relaxed) + 1 >= ABORTS_IN_A_ROW;
                     invocation.error(Outcome::Fail, &why, is_stuck);
                 }
                 RequestError { is_aborted: false, why } => invocation.unknown(why),
             },
-            None => invocation.unknown(format_args!("no reply after {}", timeouts::display(self.0.timeout))),
+            Err(waited) => invocation.unknown(format_args!("no reply after {}", timeouts::display(waited))),
         }
         None
+    }
+
+    /// Returns the result of `request`, or else for how long it has waited.
+    async fn reply<T>(&self, request: impl Future<Output = T>) -> Result<T, Duration> {
+        let (mut request, timeout) = (pin!(request), self.0.timeout);
+        let (mut waited, mut patience) = (timeout, None);
+        loop {
+            if let Some(reply) = io_thread::within(Deadline::of_user(timeout), &mut request).await {
+                return Ok(reply);
+            }
+            drop(patience);
+            let longer = waited.saturating_add(timeout);
+            patience = Some(self.0.log.lock().patience_for(longer).filter(|_| longer > waited).ok_or(waited)?);
+            waited = longer;
+        }
     }
 
     /// Returns whether an operation has ended without success since the last call of this method.

@@ -13,6 +13,7 @@ use peer_runtime::api::observation::Consumers;
 use peer_runtime::diag::caveat::{Caveat, Doubt};
 
 use super::choices::Choices;
+use super::manner::Manner;
 
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20, is_cut_short: false };
 
@@ -43,6 +44,9 @@ pub(super) struct OperationLog<C: Checker> {
     pub(super) choices: Choices,
     /// The number of clients of `History::clients`. This weak reference can be upgraded only while they run.
     pub(super) workload: Weak<usize>,
+    pub(super) manner: Manner,
+    /// Each request that has outlasted its time-out holds a clone.
+    patient: Arc<()>,
     /// The options that were set or checked last. A bundle saves the history with them.
     pub(super) rules: C::Rules,
     /// The limits that were set last. They apply to the checks that the test itself does not call.
@@ -78,6 +82,8 @@ impl<C: Checker> OperationLog<C> {
             last_successes: HashMap::new(),
             choices: Choices::new(C::SPANS_KEYS),
             workload: Weak::new(),
+            manner: Manner::default(),
+            patient: Arc::default(),
             rules,
             limits: LIMITS,
             checked: None,
@@ -123,6 +129,12 @@ impl<C: Checker> OperationLog<C> {
     /// Returns a random number below `count`, from the sequence of this client.
     pub(super) fn random(&mut self, client: usize, count: usize) -> usize {
         self.choices.random(client, count, || self.owner.as_ref().map_or(0, |owner| (owner.seed)()))
+    }
+
+    /// Allows a request to take `time` in all, although that exceeds its time-out. It must hold the result meanwhile.
+    pub(super) fn patience_for(&self, time: Duration) -> Option<Arc<()>> {
+        let has_room = Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2;
+        (has_room && time <= self.manner.patience?).then(|| Arc::clone(&self.patient))
     }
 
     pub(super) fn is_unchecked(&self) -> bool {

@@ -12,6 +12,7 @@ use peer_history::{Checked, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
 use super::log::OperationLog;
+use super::manner::Manner;
 
 /// The time limit for the check of a history whose test has already failed.
 const LATE_CHECK: Duration = Duration::from_secs(5);
@@ -35,6 +36,9 @@ pub(crate) trait Recording: Send + Sync {
     fn last_error(&self) -> Option<String>;
     /// Makes `Client::key` revisit the old keys.
     fn fault_ended(&self);
+    fn set_manner(&self, manner: Manner);
+    /// Counts the operations that have failed, after the first `skipped` ones.
+    fn errors(&self, skipped: usize) -> usize;
     /// Returns the clients of the running workload that have no successful operation that began after `since`.
     fn silent_clients(&self, since: Instant) -> Vec<usize>;
     /// Names the silent clients if the test passes. `after` says what happened at `since`.
@@ -103,6 +107,14 @@ impl<C: Checker> Recording for Mutex<OperationLog<C>> {
 
     fn last_error(&self) -> Option<String> {
         self.lock().operations.iter().rfind(|operation| operation.is_error()).map(peer_history::in_full::<C>)
+    }
+
+    fn set_manner(&self, manner: Manner) {
+        self.lock().manner = manner;
+    }
+
+    fn errors(&self, skipped: usize) -> usize {
+        self.lock().operations[skipped..].iter().filter(|operation| operation.is_error()).count()
     }
 
     fn fault_ended(&self) {

@@ -75,6 +75,10 @@ impl Board {
         self.until(|faults| faults.0.is_empty()).await;
     }
 
+    pub(super) async fn until_begun(&self, step: usize) {
+        self.until(|faults| faults.0.get(&step).is_none_or(|entry| entry.stage > Stage::Beginning)).await;
+    }
+
     /// Runs `work`, unless a fault begins first.
     pub(super) async fn while_empty<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         tokio::select! {

@@ -17,6 +17,7 @@ use peer_runtime::origin::Peer;
 use peer_runtime::scope;
 
 use super::cluster::Cluster;
+use super::combination::{self, SHORTEST_ROUND, Terms};
 use super::custom::Customs;
 use super::evidence::error;
 use super::fault::Fault;
@@ -25,13 +26,12 @@ use super::player::Player;
 use super::recovery::{PROGRESS, Recovery};
 use super::roles::{Finder, Roles};
 use super::trial::{Plan, Trial, fresh_seed};
-use super::{defaults, file, settings, variation};
+use super::variation::{self, Extras};
+use super::{defaults, file, settings};
 use crate::network::Net;
 use crate::seed::Drawing;
 
 const RECOVERY: Duration = Duration::from_secs(30);
-/// The least time in which the faults of a varied round may begin.
-const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 
 /// Injects faults while a workload runs. It heals each fault before the next begins, unless [`beside`](Self::beside)
 /// adds faults that overlap. A test can run only one nemesis.
@@ -341,9 +341,11 @@ impl<'a> Nemesis<'a> {
         let customs = Customs::of(self.faults.iter().chain(&self.other_lanes).flatten().filter_map(Fault::definition))?;
         let own = scope.handles();
         let owns_nodes = self.nodes.iter().all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
+        let incidents = scope.incidents().clone();
         let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), customs };
-        let recovery = Recovery { operations: self.progress, limit: self.recovery, trial };
+        let recovery = Recovery { operations: self.progress, limit: self.recovery, trial, incidents };
         let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
+        let left_out = defaults::left_out(&player.cluster).filter(|_| self.has_defaults());
         let plan = self.plan(&player, duration)?;
         if let Some(hunt) = &player.trial.hunt {
             hunt.fitness.get_or_init(|| match plan.seed {
@@ -355,7 +357,18 @@ impl<'a> Nemesis<'a> {
             let why = "PEER_CAMPAIGN runs this nemesis only once, because it is not in the body of a `#[peer_test]`";
             player.cluster.scope.progress().announce(why.to_owned());
         }
+        let incidents = player.cluster.scope.incidents();
+        if player.trial.round().is_some() {
+            incidents.defer_fault_caveats();
+        } else if plan.seed.is_some_and(|seed| Drawing::of(seed).is_varied()) {
+            incidents.add_policy(Policy::default().allowing(&[Warning::Fault]));
+        }
+        left_out.into_iter().filter(|_| plan.is_drawn).for_each(|doubt| _ = incidents.raise(doubt));
         Ok((player, plan))
+    }
+
+    fn has_defaults(&self) -> bool {
+        self.faults.is_none() || self.faults.iter().chain(&self.other_lanes).flatten().any(|fault| fault.is_defaults)
     }
 
     fn plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
@@ -369,7 +382,14 @@ impl<'a> Nemesis<'a> {
         } else {
             return self.draw(player, duration);
         };
-        Ok(Plan { schedule, is_drawn: false, seed: None, lanes: Vec::new(), time_limit: Duration::MAX })
+        Ok(Plan {
+            schedule,
+            is_drawn: false,
+            seed: None,
+            lanes: Vec::new(),
+            time_limit: Duration::MAX,
+            is_heavy: false,
+        })
     }
 
     fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
@@ -377,24 +397,52 @@ impl<'a> Nemesis<'a> {
         let chosen = trial.round_seed.or(setting::seed()?).or(self.seed);
         let seed = chosen.or(trial.seed.get().copied()).unwrap_or_else(fresh_seed);
         trial.seed.get_or_init(|| seed);
-        let drawing = Drawing::of(seed);
-        let faults = self.faults.unwrap_or_else(|| defaults::faults(&player.cluster, player.roles.names(), drawing));
-        let lanes = [faults].into_iter().chain(self.other_lanes).collect();
-        let menu = Menu { lanes, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() };
-        let check = |step: &_| player.check(step);
+        let (drawing, terms) =
+            (Drawing::of(seed), Terms { duration, recovery: self.recovery, may_tear: self.has_defaults() });
+        let (menu, check) = (self.menu(player, drawing)?, |step: &_| player.check(step));
         // A variation may leave out an invalid fault, so draw from all faults in any case.
         let (schedule, lanes) = menu.draw(seed, duration, check)?;
-        if drawing != Drawing::Varied {
-            return Ok(Plan { schedule, is_drawn: true, seed: Some(seed), lanes, time_limit: Duration::MAX });
+        if !drawing.is_varied() {
+            return Ok(Plan {
+                schedule,
+                is_drawn: true,
+                seed: Some(seed),
+                lanes,
+                time_limit: Duration::MAX,
+                is_heavy: false,
+            });
         }
         let guide = trial.hunt.as_ref().filter(|hunt| !hunt.is_first).and_then(|hunt| hunt.guide.as_ref());
-        let varied = variation::draw(&menu, seed, duration, guide.map(|guide| guide.lock()).as_deref_mut(), check);
-        // Only a variation with too many short faults can fail.
-        let schedule = varied.unwrap_or(schedule);
         // The test's time limit allows for its own faults, and not for many more restarts and triggers.
-        let time_limit = duration.max(SHORTEST_ROUND);
-        player.cluster.scope.incidents().add_policy(Policy::default().allowing(&[Warning::Fault]));
-        Ok(Plan { schedule, is_drawn: true, seed: guide.is_none().then_some(seed), lanes: Vec::new(), time_limit })
+        let usual = duration.max(SHORTEST_ROUND);
+        let varied = if drawing == Drawing::Combined {
+            combination::draw(&menu, seed, terms, guide.map(|guide| guide.lock()).as_deref_mut(), check)
+        } else {
+            variation::draw(&menu, seed, duration, Extras { guide: None, lane: true, ambush: false }, check)
+                .map(|it| (it, usual))
+        };
+        // Only a variation with too many short faults can fail.
+        let (schedule, wanted) = varied.unwrap_or((schedule, usual));
+        let room =
+            trial.timetrap.map_or(wanted, |limit| (limit / 2).saturating_sub(player.cluster.scope.since().elapsed()));
+        let (time_limit, seed) = (wanted.min(room).max(usual), guide.is_none().then_some(seed));
+        Ok(Plan {
+            is_heavy: schedule.clients.pace.is_some(),
+            schedule,
+            is_drawn: true,
+            seed,
+            lanes: Vec::new(),
+            time_limit,
+        })
+    }
+
+    fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, String> {
+        let (usual, mut lanes) = (defaults::faults(&player.cluster, player.roles.names(), drawing), Vec::new());
+        for lane in [self.faults.unwrap_or_else(|| vec![Fault::defaults()])].into_iter().chain(self.other_lanes) {
+            let filled: Result<Vec<_>, _> = lane.into_iter().map(|it| defaults::filled(it, &usual, drawing)).collect();
+            lanes.push(filled?.concat());
+        }
+        Ok(Menu { lanes, lasting: self.lasting, gaps: self.gaps, nodes: self.nodes.len() })
     }
 }
 

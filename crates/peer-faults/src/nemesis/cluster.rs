@@ -8,8 +8,8 @@ use peer_runtime::origin::Peer;
 use peer_runtime::scope::Scope;
 
 use super::custom::Customs;
-use super::damage;
 use super::schedule::{Action, Event, Step, Target};
+use super::{damage, triggers};
 use crate::network::{Net, NetFault};
 
 pub(super) struct Cluster {
@@ -60,7 +60,7 @@ impl Cluster {
                 Err(format!("{text:?} cannot be the text of a trigger: use a part of one line"))
             }
             Event::Line(_) => Ok(()),
-            Event::Sync(pattern) => damage::pattern(pattern).and_then(|_| self.check_disks(&Target::Source)),
+            Event::Sync(_, pattern) => triggers::pattern(pattern).and_then(|_| self.check_disks(&Target::Source)),
         }
     }
 

@@ -11,17 +11,19 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
+use peer_disk::Moment;
 use peer_runtime::origin::Peer;
 use tokio::sync::mpsc;
 
-use super::board::{Board, Stage};
+use super::board::Board;
 use super::cluster::Cluster;
 use super::evidence::Evidence;
 use super::recovery::{PROGRESS, Recovery, Stall};
 use super::roles::{self, Roles};
 use super::schedule::{Action, Event, Holder, Schedule, Step, Target};
 use super::timeline::{self, Turn};
-use super::triggers::{self, Armed, Sign};
+use super::triggers::{self, Armed, Sign, Source};
+use crate::history::Manner;
 
 /// How long the schedule stands still during a fault for a restart, or for the function `begin` of a custom fault.
 /// After that it goes on beside them.
@@ -41,8 +43,8 @@ pub(super) struct Cue {
 pub(super) enum Start {
     /// `planned` are the faults during which it is to begin, and `actual` those that are really in effect.
     Now { aimed: Aimed, planned: BTreeSet<usize>, actual: BTreeSet<usize> },
-    /// The event of its trigger has occurred on the node with this rank. For a sync, `event` has the path itself.
-    AfterEvent { source: usize, event: Event, at: Instant },
+    /// The event of its trigger has occurred. For a sync, `event` has the path itself.
+    AfterEvent { source: Source, event: Event },
 }
 
 /// The nodes that a fault hits, and the known holders of roles at that moment.
@@ -62,39 +64,48 @@ pub(super) struct Conductor<'a, 'r> {
     pub(super) curfew: Deadline,
     /// Whether the clients have made progress since the last fault.
     pub(super) has_recovered: Cell<bool>,
+    /// The nodes of the last fault without a trigger.
+    pub(super) last_hit: RefCell<Vec<Peer>>,
+    /// Whether another pass follows the pass with this number.
+    pub(super) goes_on: &'a dyn Fn(u32) -> bool,
 }
 
 impl Conductor<'_, '_> {
-    /// Plays the schedule to its end. `overhear` gets each line of the nodes.
+    /// Plays the schedule to its end. `overhear` gets each line and each sync of the nodes.
     pub(super) async fn run(
         self,
         evidence: &RefCell<Evidence<'_>>,
-        overhear: Option<impl Fn(&str, usize, Instant)>,
+        overhear: Option<impl Fn(Sign<'_>, &Source)>,
     ) -> Result<(), Stall> {
         let (steps, armed) = (&self.schedule.steps, RefCell::new(Armed::new(&self.schedule.steps)));
-        let heard = |sign: Sign<'_>, source, at| {
-            if let (Sign::Line(line), Some(overhear)) = (sign, &overhear) {
-                overhear(line, source, at);
-            }
+        let heard = |sign: Sign<'_>, mut source: Source| {
+            overhear.iter().for_each(|overhear| overhear(sign, &source));
             // The node of the event may lack what the fault needs, such as a disk.
             let can_hit = |step: &Step| {
-                let on_source = || Step { target: Target::Ranks(vec![source]), ..step.clone() };
-                step.target != Target::Source || self.cluster.check(&on_source()).is_ok()
+                let on_source = || Step { target: Target::Ranks(vec![source.rank]), ..step.clone() };
+                // A sync from just before the arming was not held.
+                (source.hold.is_some() || !step.holds_sync())
+                    && (step.target != Target::Source || self.cluster.check(&on_source()).is_ok())
             };
-            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source, faults, can_hit));
+            let fired = self.board.read(|faults| armed.borrow_mut().fire(sign, source.rank, faults, can_hit));
             if let Some(index) = fired.filter(|_| !self.is_late())
                 && let Some(event) = steps[index].event()
             {
-                let event =
-                    if let Sign::Sync(path) = sign { Event::Sync(path.display().to_string()) } else { event.clone() };
-                self.cue(index, Start::AfterEvent { source, event, at });
+                let event = if let Sign::Sync(moment, path) = sign {
+                    Event::Sync(moment, path.display().to_string())
+                } else {
+                    event.clone()
+                };
+                source.hold.take_if(|_| !steps[index].holds_sync());
+                self.cue(index, Start::AfterEvent { source, event });
             }
         };
-        let hears_syncs = steps.iter().any(|step| matches!(step.event(), Some(Event::Sync(_))));
+        let hears_syncs = overhear.is_some() || steps.iter().any(|step| matches!(step.event(), Some(Event::Sync(..))));
+        let wanted = hears_syncs.then(|| armed.borrow().wanted.clone());
         let listens = overhear.is_some() || self.schedule.has_triggers();
         tokio::select! {
             biased;
-            never = triggers::listen(&self.cluster.nodes, hears_syncs, heard), if listens => match never {},
+            never = triggers::listen(&self.cluster.nodes, wanted, heard), if listens => match never {},
             conducted = self.conduct(&armed, evidence) => conducted,
         }
     }
@@ -109,14 +120,30 @@ impl Conductor<'_, '_> {
             Start::AfterEvent { .. } => self.board.read(|faults| faults.0.is_empty()),
         };
         self.has_recovered.set(false);
-        let source = if let Start::AfterEvent { source, .. } = start { Some(source) } else { None };
+        let source = if let Start::AfterEvent { source, .. } = &start { Some(source.rank) } else { None };
         self.board.add(index, matches!(self.schedule.steps[index].action, Action::Custom(_)), source);
         // The send cannot fail, because the player receives until the conductor is dropped.
         let _ = self.cues.send(Cue { index, opens_episode, start });
     }
 
-    /// Goes through the turns of the schedule. A stall can occur only while no fault is on the board.
     async fn conduct(&self, armed: &RefCell<Armed<'_>>, evidence: &RefCell<Evidence<'_>>) -> Result<(), Stall> {
+        self.recovery.set_manner(self.schedule.clients);
+        let mut healed = self.pass(armed).await?;
+        for _ in (1..).take_while(|passes| (self.goes_on)(*passes)) {
+            healed = self.pass(armed).await?;
+        }
+        // A patient client would look like one that has not recovered.
+        self.recovery.set_manner(Manner::default());
+        let last_faults = evidence.borrow().episode();
+        if let Some(faults) = last_faults {
+            self.recovery.doubt_silent_clients(healed, &faults).await;
+        }
+        Ok(())
+    }
+
+    /// Goes through the turns of the schedule, and returns when the last fault was healed. A stall can occur only while no
+    /// fault is on the board.
+    async fn pass(&self, armed: &RefCell<Armed<'_>>) -> Result<Instant, Stall> {
         let Self { schedule, board, recovery, .. } = self;
         // Without overlaps, a fault times itself, and the board is empty again when it is healed.
         let (mut during, has_overlaps) = (BTreeSet::new(), schedule.has_overlaps());
@@ -124,6 +151,10 @@ impl Conductor<'_, '_> {
             match turn {
                 _ if self.is_late() && during.is_empty() => break,
                 Turn::Arm(_) if wait.is_zero() => {}
+                // A second fault on a node is meant to find that node still recovering.
+                Turn::Begin(index) if during.is_empty() && schedule.steps[index].target == Target::Same => {
+                    self.recover(wait, 0).await?;
+                }
                 _ if during.is_empty() => drop(self.recover(wait, recovery.operations).await?),
                 _ if has_overlaps => io_thread::sleep(wait).await,
                 _ => {}
@@ -141,16 +172,12 @@ impl Conductor<'_, '_> {
                 }
             }
         }
-        // The run ends with a full wait for progress, whatever the waits between its faults were.
+        // A pass ends with a full wait for progress, whatever the waits between its faults were.
         self.has_recovered.set(false);
         let operations = if recovery.operations == 0 { PROGRESS } else { recovery.operations };
         let healed = self.recover(schedule.rest, operations).await?;
         armed.borrow_mut().disarm();
-        let last_faults = evidence.borrow().episode();
-        if let Some(faults) = last_faults {
-            recovery.doubt_silent_clients(healed, &faults, self.cluster.scope.incidents().policy()).await;
-        }
-        Ok(())
+        Ok(healed)
     }
 
     /// Waits for `time` without a fault, and for so many successful operations. Begins again if a trigger fires
@@ -187,11 +214,15 @@ impl Conductor<'_, '_> {
         let aimed = match io_thread::within(self.patience(EXTENSION), &mut aiming).await {
             Some(aimed) => aimed,
             None => (board.change_all(|_, entry| entry.is_released = true), aiming.await).1,
-        };
-        self.cue(index, Start::Now { aimed: aimed?, planned: during.clone(), actual: board.read(|it| it.in_effect()) });
+        }?;
+        // A role may return a peer that is not among the nodes, and that other faults must spare.
+        self.last_hit.replace(aimed.hit.iter().filter(|node| self.cluster.rank_of(node).is_some()).cloned().collect());
+        if aimed.hit.is_empty() {
+            return Ok(());
+        }
+        self.cue(index, Start::Now { aimed, planned: during.clone(), actual: board.read(|it| it.in_effect()) });
         let limit = if is_custom && !during.is_empty() { self.patience(SETTLING) } else { Deadline::at(None) };
-        let begun = board.until(|it| it.0.get(&index).is_none_or(|entry| entry.stage > Stage::Beginning));
-        io_thread::within(limit, begun).await;
+        io_thread::within(limit, board.until_begun(index)).await;
         Ok(())
     }
 
@@ -213,6 +244,7 @@ impl Conductor<'_, '_> {
                 let holders = [vec![(role.clone(), node.clone())], self.roles.holders(role, &[]).await].concat();
                 Aimed { hit: vec![node], holders }
             }
+            Target::Same => Aimed { hit: self.last_hit.borrow().clone(), holders: Vec::new() },
             Target::All | Target::Source => Aimed { hit: nodes.clone(), holders: Vec::new() },
         })
     }
@@ -255,7 +287,11 @@ impl Aimed {
             _ => format!("{} is {role}", node.handle.id().shown()),
         });
         let event = source.map(|(source, event)| {
-            let verb = if matches!(event, Event::Line(_)) { "printed " } else { "" };
+            let verb = match event {
+                Event::Line(_) => "printed ",
+                Event::Sync(Moment::Before, _) => "began ",
+                Event::Sync(Moment::After, _) => "",
+            };
             let who = if step.target == Target::Source { "it" } else { source.handle.id().shown() };
             format!("after {who} {verb}{event}")
         });

@@ -18,6 +18,8 @@ pub(super) struct Coverage<'a> {
     idle: RefCell<HashMap<(String, Option<usize>), Caveat>>,
     /// For each step, the caveat that its lane never overlapped another, if it has a lane.
     alone: Vec<Option<Caveat>>,
+    /// For each step of a schedule file that has taken effect, the caveat that it missed its overlap in every pass.
+    missed: RefCell<HashMap<usize, Option<Caveat>>>,
 }
 
 impl<'a> Coverage<'a> {
@@ -41,12 +43,7 @@ impl<'a> Coverage<'a> {
         let raise = |(lane, faults)| (lane, incidents.raise(Doubt::LaneAlone(listed(faults))));
         let of_lane: BTreeMap<_, _> = faults.into_iter().map(raise).collect();
         let alone = lanes.iter().map(|lane| lane.map(|lane| of_lane[&lane].clone())).collect();
-        Self { incidents, steps, is_drawn, not_run, idle: RefCell::default(), alone }
-    }
-
-    /// Withdraws the caveats about triggers, for a campaign, which judges them after its last round.
-    pub(super) fn excuse_triggers(&self) {
-        self.not_run.iter().zip(self.steps).filter(|(_, step)| step.trigger.is_some()).for_each(|it| it.0.withdraw());
+        Self { incidents, steps, is_drawn, not_run, idle: RefCell::default(), alone, missed: RefCell::default() }
     }
 
     pub(super) fn began(&self, step: usize) {
@@ -68,9 +65,13 @@ impl<'a> Coverage<'a> {
         for other in actual.iter().filter(|other| self.steps[**other].trigger.is_none()) {
             [step, *other].iter().filter_map(|step| self.alone.get(*step)?.as_ref()).for_each(Caveat::withdraw);
         }
-        if !self.is_drawn && !planned.is_subset(actual) {
+        let mut missed = self.missed.borrow_mut();
+        if self.is_drawn || planned.is_subset(actual) {
+            missed.insert(step, None).flatten().inspect(Caveat::withdraw);
+        } else {
             let during = listed(planned.difference(actual).map(|other| &self.steps[*other]));
-            self.incidents.raise(Doubt::OverlapMissed { fault: self.steps[step].to_string(), during });
+            let doubt = Doubt::OverlapMissed { fault: self.steps[step].to_string(), during };
+            missed.entry(step).or_insert_with(|| Some(self.incidents.raise(doubt)));
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use peer_disk::Moment;
 use peer_node::diag::failure::Result;
 use peer_report::facts::clock_fault::ClockFault;
 use peer_runtime::origin::Peer;
@@ -30,6 +31,8 @@ use super::schedule::{Action, Event, Harm, Target};
 pub struct Fault {
     /// A seed in the action is a placeholder. Each step draws its own.
     pub(super) action: Action,
+    /// Whether this stands for the default faults, which depend on the test. The action then means nothing.
+    pub(super) is_defaults: bool,
     pub(super) is_torn: bool,
     pub(super) stops_node: bool,
     pub(super) custom: Option<Custom>,
@@ -52,7 +55,17 @@ pub(super) enum Aim {
 impl Fault {
     fn new(action: Action) -> Self {
         let (custom, lasting, event, delay) = Default::default();
-        Self { action, is_torn: false, stops_node: false, custom, aim: Aim::Usual, lasting, event, delay }
+        Self {
+            action,
+            is_defaults: false,
+            is_torn: false,
+            stops_node: false,
+            custom,
+            aim: Aim::Usual,
+            lasting,
+            event,
+            delay,
+        }
     }
 
     pub(super) fn role(&self) -> Option<&str> {
@@ -63,6 +76,17 @@ impl Fault {
     pub(super) fn definition(&self) -> Option<(&str, Custom)> {
         let Action::Custom(name) = &self.action else { return None };
         Some((name, Custom { stops_node: self.stops_node, ..self.custom.clone()? }))
+    }
+
+    /// Stands for all faults of a nemesis that [lists none](super::Nemesis::faults), so that you can add to them. Of the
+    /// methods below, it takes only [`lasting`](Self::lasting).
+    ///
+    /// ```no_run
+    /// # use peer::nemesis::Fault;
+    /// let faults = [Fault::defaults(), Fault::loss(0.2)];
+    /// ```
+    pub fn defaults() -> Self {
+        Self { is_defaults: true, ..Self::kill() }
     }
 
     /// Kills the nodes, and restarts them when the fault ends.
@@ -243,7 +267,7 @@ impl Fault {
     /// let faults = [
     ///     Fault::isolate().of("leader"), // causes elections
     ///     Fault::isolate().when("Won election"),
-    ///     Fault::power_off().of_all().when_synced("snapshots/*").after(Duration::ZERO..Duration::from_millis(5)),
+    ///     Fault::power_off().of_all().when_synced("snapshots/*"),
     /// ];
     /// ```
     ///
@@ -260,14 +284,27 @@ impl Fault {
     }
 
     /// Like [`when`](Self::when), but waits until a node has synced a file or a directory that matches `pattern`. The
-    /// pattern is a glob, as for [`flip_bit`](Self::flip_bit). Needs `disks`.
+    /// pattern is a glob, as for [`flip_bit`](Self::flip_bit), or `.` for the node's own directory. Needs `disks`.
+    ///
+    /// The sync has saved its data, but does not return until the fault is in effect, or for 5 s at most. Other threads of
+    /// the node keep running. The sync is not held for a fault with a [delay](Self::after), a [custom](Self::custom)
+    /// fault, or a fault on a [role](Self::of).
+    ///
+    /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold the sync with any seed,
+    /// add `.after(Duration::ZERO..Duration::ZERO)`.
     pub fn when_synced(self, pattern: impl Into<String>) -> Self {
-        Self { event: Some(Event::Sync(pattern.into())), ..self }
+        Self { event: Some(Event::Sync(Moment::After, pattern.into())), ..self }
     }
 
-    /// Sets the time between the event of [`when`](Self::when) or [`when_synced`](Self::when_synced) and the fault. The
-    /// default is 0 ms to 50 ms. The node keeps running meanwhile, and injecting a fault takes a few milliseconds more.
-    /// For a fault without an event, [`run`](super::Nemesis::run) fails.
+    /// Like [`when_synced`](Self::when_synced), but holds the sync before it has saved anything, with any seed. So a power
+    /// loss discards or [tears](Self::torn) what the node was about to sync.
+    pub fn when_syncing(self, pattern: impl Into<String>) -> Self {
+        Self { event: Some(Event::Sync(Moment::Before, pattern.into())), ..self }
+    }
+
+    /// Sets the time between the event of a [trigger](Self::when) and its fault. The default is 0 ms to 50 ms after a line,
+    /// and none after a sync. The node keeps running meanwhile, and injecting a fault takes a few milliseconds more. For a
+    /// fault without an event, [`run`](super::Nemesis::run) fails.
     pub fn after(self, delay: Range<Duration>) -> Self {
         Self { delay: Some(delay), ..self }
     }

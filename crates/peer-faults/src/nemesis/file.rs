@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use peer_base::util::{setting, truncate};
+use peer_disk::Moment;
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::schedule::{
@@ -12,6 +13,8 @@ use super::words::{self, Word};
 
 /// The maximum number of bytes of a line that an error message quotes.
 const QUOTED: usize = 80;
+/// The maximum of `repeat` and `client_pace`.
+const MOST_TIMES: u32 = 1_000;
 
 /// Parses a schedule. `check` returns an error for a step that the test cannot run. Every error message begins with a
 /// line number.
@@ -59,19 +62,54 @@ impl Parser {
                 self.has_ended = true;
             }
             ["wait", words @ ..] => self.wait = limited(self.wait + time(&words.join(" "))?)?,
+            ["repeat" | "client_patience" | "client-patience" | "client_pace" | "client-pace", rest @ ..] => {
+                self.setting(&words[0].replace('-', "_"), rest)?;
+            }
             ["start"] | ["start", "wait" | "end" | "start", ..] => {
                 return Err("a fault must follow `start`, as in `start kill 0 for 2s`".to_owned());
             }
             _ => {
                 let goes_on = words[0] == "start";
                 let step = step(&line[usize::from(goes_on)..], self.now + std::mem::take(&mut self.wait))?;
-                check(&step)?;
+                check(&Step { target: self.resolved(&step)?, ..step.clone() })?;
                 self.now = if goes_on { step.at } else { step.end() };
                 self.schedule.steps.push(step);
             }
         }
         Ok(())
     }
+
+    fn setting(&mut self, name: &str, value: &[&str]) -> Result<(), String> {
+        let Schedule { steps, repeat, clients, .. } = &mut self.schedule;
+        let is_again = match name {
+            "repeat" => repeat.replace(times(value)?).is_some(),
+            "client_pace" => clients.pace.replace(times(value)?).is_some(),
+            _ => clients.patience.replace(time(&value.join(" "))?).is_some(),
+        };
+        if is_again || !steps.is_empty() {
+            return Err(format!("`{name}` applies to the whole schedule, so write it once, before the first fault"));
+        }
+        Ok(())
+    }
+
+    /// Returns the target of a new step, or the one for which its `same node` stands.
+    fn resolved(&self, step: &Step) -> Result<Target, String> {
+        let mut earlier = self.schedule.steps.iter().filter(|it| it.trigger.is_none() && it.target != Target::Same);
+        match step.target {
+            Target::Same if step.trigger.is_some() => Err("a trigger cannot aim at `same node`; write `it`".to_owned()),
+            Target::Same => {
+                Ok(earlier.next_back().ok_or("`same node` needs an earlier fault without `when`")?.target.clone())
+            }
+            _ => Ok(step.target.clone()),
+        }
+    }
+}
+
+fn times(words: &[&str]) -> Result<u32, String> {
+    let text = words.join(" ");
+    let number = ["times", "x", "\u{d7}"].iter().find_map(|unit| text.strip_suffix(unit)).unwrap_or(&text);
+    let number = number.trim().parse().ok().filter(|number| (1..=MOST_TIMES).contains(number));
+    number.ok_or_else(|| broken(&format!("a whole number from 1 to {MOST_TIMES} must follow"), &text))
 }
 
 fn step(line: &[Word], at: Duration) -> Result<Step, String> {
@@ -82,9 +120,9 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         words[end..]
             .iter()
             .take_while(|word| !["when", "where"].contains(word))
-            .any(|word| word.replace('-', "_") == "when_synced")
+            .any(|word| ["when_synced", "when_syncing"].contains(&&*word.replace('-', "_")))
     }) {
-        return Err("write `when synced` as two words".to_owned());
+        return Err("write `when synced` or `when syncing` as two words".to_owned());
     }
     let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
     let action = match &*name {
@@ -123,7 +161,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
             let all = "wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, delay_syncs TIME, isolate, \
                 partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
                 advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock TIME every TIME, \
-                custom NAME, start or end";
+                custom NAME, repeat, client_patience, client_pace, start or end";
             return Err(format!("a line must begin with {all}"));
         }
     };
@@ -167,7 +205,11 @@ fn clock(fault: ClockFault) -> Result<Action, String> {
 fn trigger(line: &[Word]) -> Result<Trigger, String> {
     let words = words::keywords(line);
     let (event, rest) = match (&words[..], line) {
-        (["synced", _, rest @ ..], [_, pattern, ..]) => (Event::Sync(pattern.text.clone()), rest),
+        (["synced", _, rest @ ..], [_, pattern, ..]) => (Event::Sync(Moment::After, pattern.text.clone()), rest),
+        // Without a pattern, `syncing` is the text of a line, as it is in version 4.
+        (["syncing", next, rest @ ..], [_, pattern, ..]) if *next != "after" => {
+            (Event::Sync(Moment::Before, pattern.text.clone()), rest)
+        }
         (["synced"], _) => return Err("a pattern such as `\"wal/*\"` must follow `synced`".to_owned()),
         ([_, rest @ ..], [text, ..]) => (Event::Line(text.text.clone()), rest),
         _ => return Err("the text of a log line must follow `when`, as in `when \"became leader\"`".to_owned()),
@@ -244,6 +286,7 @@ fn broken(rule: &str, text: &str) -> String {
 fn target(words: &[&str]) -> Result<Target, String> {
     match words {
         ["all"] => Ok(Target::All),
+        ["same", "node" | "nodes"] => Ok(Target::Same),
         [name] if is_role(name) => Ok(Target::Role((*name).to_owned())),
         _ => {
             let ranks = words.iter().flat_map(|word| word.split(',')).filter(|rank| !rank.is_empty());
@@ -333,6 +376,22 @@ wait 1s
 end
 "#;
 
+/// A schedule with every kind of line that format version 6 adds. Later releases must still be able to parse it.
+#[cfg(test)]
+pub(crate) const PINNED_6: &str = r#"peer schedule 6
+repeat 3
+client_patience 7.5s
+client_pace 4
+wait 1s
+start isolate 2 for 3s where leader is 2
+wait 100ms
+pause same node for 2s
+wait 0ns
+power_off it for 1s when syncing "Snap/*" after 0ns
+wait 2s
+end
+"#;
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -411,6 +470,19 @@ mod tests {
     }
 
     #[test]
+    fn version_6_is_read_as_people_type_it() {
+        for text in [
+            PINNED_6.to_owned(),
+            format!("\u{feff}{}", PINNED_6.replace('\n', " # why\r\n\t").trim_end()),
+            PINNED_6.replace("repeat 3", "Repeat 3 times").replace("pace 4", "pace 4x").replace("client_", "Client-"),
+            PINNED_6.replace("same node", "Same\u{a0}nodes").replace("\"Snap/*\" after 0ns", "Snap/*"),
+        ] {
+            assert_eq!(read(&text).as_deref(), Ok(PINNED_6), "{text}");
+        }
+        assert!(read(&PINNED_6.replace("wait 2s", "repeat 2")).unwrap_err().contains("before the first fault"));
+    }
+
+    #[test]
     fn a_wait_after_start_counts_from_the_beginning_of_the_fault() {
         let schedule = parse(PINNED_3, |_| Ok(())).unwrap();
         let begins: Vec<_> = schedule.steps.iter().map(|step| step.at.as_millis()).collect();
@@ -428,6 +500,8 @@ mod tests {
             ("truncate 1 x 0 for 1s", "3"),
             ("kill when for 1s", "1"),
             ("slow 0.5 0 for 1s", "4"),
+            ("kill same for 1s", "1"),
+            ("kill it for 1s when syncing\nkill it for 1s when syncing after 1ms", "4"),
         ] {
             assert!(read_line(lines).unwrap().starts_with(&format!("{MAGIC} {version}\n")), "{lines}");
         }
@@ -476,6 +550,9 @@ mod tests {
             ("strobe_clock 1s 10ms 0 for 2s", "`every`", "every 10ms`"),
             ("strobe_clock 1s every 0s 0 for 2s", "the period", "years"),
             ("delay 8days 0 for 2s", "the duration", "7 days"),
+            ("repeat 0", "a whole number", "not `0`"),
+            ("client_pace 0.5", "a whole number", "not `0.5`"),
+            ("kill same node for 1s", "`same node` needs", "`when`"),
             ("custom for 2s", "the name", "`custom`"),
             ("start wait 2s", "a fault must follow", "for 2s`"),
             ("delay for 2s", "a time", "it is missing"),
@@ -498,7 +575,7 @@ mod tests {
     #[test]
     fn damage_is_refused_with_its_line() {
         for (old, new, error) in [
-            ("schedule 1", "schedule 6", "line 1, `peer schedule 6`: this release"),
+            ("schedule 1", "schedule 7", "line 1, `peer schedule 7`: this release"),
             ("peer schedule 1", "", "line 2, `wait 1.5s`: a schedule must begin"),
             ("1.5s", "1,5s", "line 2, `wait 1,5s`: a time is a number"),
             ("1.5s", "15", "line 2, `wait 15`: a time is a number"),

@@ -29,6 +29,8 @@ pub(super) struct Injector<'a> {
     cluster: &'a Cluster,
     steps: &'a [Step],
     has_overlaps: bool,
+    /// Whether a later pass or round can make up for a fault without an effect.
+    is_repeated: bool,
     recovery: Duration,
     stop: &'a watch::Sender<bool>,
     members: Vec<Member>,
@@ -43,13 +45,14 @@ impl<'a> Injector<'a> {
     pub(super) fn new(
         cluster: &'a Cluster,
         schedule: &'a Schedule,
+        is_repeated: bool,
         recovery: Duration,
         stop: &'a watch::Sender<bool>,
     ) -> Self {
         let members = (0..).zip(&cluster.nodes).map(|(rank, node)| Member::new(node.clone(), rank, recovery)).collect();
         let (steps, has_overlaps, board) = (&schedule.steps[..], schedule.has_overlaps(), Board::default());
         let (overlapped, evidence) = (RefCell::default(), Evidence::new(steps).into());
-        Self { cluster, steps, has_overlaps, recovery, stop, members, overlapped, board, evidence }
+        Self { cluster, steps, has_overlaps, is_repeated, recovery, stop, members, overlapped, board, evidence }
     }
 
     /// Injects the fault of a step that is on the board into the nodes in `hit`, and heals it when the board releases
@@ -116,7 +119,7 @@ impl<'a> Injector<'a> {
     /// Whether a fault may have had no effect this time. Another fault may have silenced the nodes, and a trigger may
     /// fire at a quiet moment. That is worth a warning only if the fault never has an effect.
     fn is_excused(&self, index: usize) -> bool {
-        self.overlapped.borrow().contains(&index) || self.steps[index].trigger.is_some()
+        self.is_repeated || self.overlapped.borrow().contains(&index) || self.steps[index].trigger.is_some()
     }
 
     /// Begins the band of a fault on the report's timeline. A fault of a disk or a file has its own band for each node.

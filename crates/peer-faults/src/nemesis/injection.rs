@@ -1,8 +1,9 @@
 //! The record of a fault that has begun.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::schedule::{Schedule, Step, Target};
+use super::schedule::{Action, Schedule, Step, Target};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Injection {
@@ -12,6 +13,7 @@ pub(crate) struct Injection {
     pub(super) played: Step,
     /// The roles that its nodes held, as far as they are known.
     pub(super) roles: Vec<String>,
+    pub(super) ranks: Vec<usize>,
     /// False if the fault found nothing to act on, or has not acted yet.
     pub(super) took_effect: bool,
     /// This time and `healed` count from the start of the attempt.
@@ -20,11 +22,6 @@ pub(crate) struct Injection {
 }
 
 impl Injection {
-    /// Describes the configured fault, if it has a trigger.
-    pub(crate) fn trigger(&self) -> Option<String> {
-        self.played.trigger.is_some().then(|| self.played.fault())
-    }
-
     /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
     pub(crate) fn circumstances(&self) -> [String; 3] {
         let Step { action, target, .. } = &self.played;
@@ -33,18 +30,39 @@ impl Injection {
     }
 }
 
-/// Returns the schedule that repeats the injected faults of `planned`. Also returns how many of its steps it takes to
-/// include all that began before `time`.
-pub(super) fn played(planned: &Schedule, injected: &[Injection], time: Duration) -> (Schedule, usize) {
-    let mut injected: Vec<_> = injected.iter().collect();
-    injected.sort_by_key(|injection| injection.index);
-    let early = injected.iter().rposition(|injection| injection.began < time).map_or(0, |last| last + 1);
-    let mut played = Schedule { steps: injected.iter().map(|it| it.played.clone()).collect(), rest: planned.rest };
-    // The last step may be a trigger whose event came only just before the next step was due.
-    if let Some(next) = planned.steps.get(injected.last().map_or(0, |last| last.index + 1)) {
-        played.rest = played.rest.max(next.at.saturating_sub(played.end()));
+/// Returns the schedule that repeats the injected faults of `planned`.
+pub(super) fn played(planned: &Schedule, injected: &[Injection]) -> Schedule {
+    let steps: BTreeMap<usize, Step> = injected.iter().map(|it| (it.index, it.played.clone())).collect();
+    let rest = planned.rest_after(steps.keys().copied());
+    Schedule { steps: steps.into_values().collect(), rest, ..*planned }
+}
+
+/// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
+pub(super) fn suspects(injected: &[Injection], time: Duration) -> Vec<Injection> {
+    // Other faults can fail a run before they take effect, as a custom one does with an error.
+    let is_harmless = |Injection { played: Step { action, .. }, took_effect, healed, .. }: &Injection| {
+        healed.is_some() && !took_effect && (action.is_of_network() || *action == Action::Pause)
+    };
+    let early = injected.iter().filter(|it| it.began < time && !is_harmless(it));
+    let mut suspects = Vec::from_iter(BTreeMap::from_iter(early.map(|it| (it.index, it.clone()))).into_values());
+    suspects.sort_by_key(|it| it.began);
+    suspects
+}
+
+/// Whether two faults without triggers have overlapped.
+pub(super) fn has_overlap(injected: &[Injection]) -> bool {
+    let timed = injected.iter().filter(|it| it.played.trigger.is_none());
+    timed.clone().zip(timed.skip(1)).any(|(one, next)| one.healed.is_some_and(|healed| next.began < healed))
+}
+
+#[cfg(test)]
+impl Injection {
+    /// A fault on rank 0 that lasts as long as its step says.
+    pub(super) fn example(schedule: &Schedule, index: usize, began: Duration) -> Self {
+        let played = schedule.steps[index].clone();
+        let healed = Some(began + played.lasting);
+        Self { index, played, roles: Vec::new(), ranks: vec![0], took_effect: true, began, healed }
     }
-    (played, early)
 }
 
 #[cfg(test)]
@@ -57,16 +75,11 @@ mod tests {
         let read = |lines: &str| parse(&format!("peer schedule 4\n{lines}\nend"), |_| Ok(())).unwrap();
         let planned =
             read("kill it for 1s when a\nkill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s\nkill 1 for 1s");
-        let injected = [(2, 1), (1, 2)].map(|(index, began)| Injection {
-            index,
-            played: planned.steps[index].clone(),
-            roles: Vec::new(),
-            took_effect: true,
-            began: Duration::from_secs(began),
-            healed: None,
-        });
-        let again = read("kill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s");
-        assert_eq!(played(&planned, &injected, Duration::MAX), (again, 2));
-        assert_eq!(played(&planned, &injected, Duration::from_secs(1)).1, 0);
+        let injected = [(2, 1), (1, 2), (2, 3)]
+            .map(|(index, began)| Injection::example(&planned, index, Duration::from_secs(began)));
+        assert_eq!(played(&planned, &injected), read("kill it for 1s when b\nwait 1s\npause 0 for 1s\nwait 5s"));
+        let before =
+            |second| Vec::from_iter(suspects(&injected, Duration::from_secs(second)).iter().map(|it| it.index));
+        assert_eq!([1, 3, 4].map(before), [vec![], vec![2, 1], vec![1, 2]]);
     }
 }

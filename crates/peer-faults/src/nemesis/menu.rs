@@ -55,7 +55,7 @@ impl Menu {
         }
         steps.sort_by_key(|(step, _)| step.at);
         let (steps, lanes) = steps.into_iter().unzip();
-        let mut schedule = Schedule { steps, rest: Duration::ZERO };
+        let mut schedule = Schedule { steps, ..Schedule::default() };
         schedule.rest = total - schedule.end();
         Ok((schedule, lanes))
     }
@@ -118,7 +118,7 @@ impl Menu {
         // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
         // omit it.
         faults.iter().try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
-        let (mut schedule, mut round) = (Schedule { steps: Vec::new(), rest: duration }, Vec::new());
+        let (mut schedule, mut round) = (Schedule { rest: duration, ..Schedule::default() }, Vec::new());
         while !faults.is_empty() {
             if round.is_empty() {
                 round.extend(faults);
@@ -140,7 +140,7 @@ impl Menu {
     }
 
     /// Generates a step that begins one gap after `now`.
-    fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, String> {
+    pub(super) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, String> {
         let target = match (&fault.aim, fault.action == Action::Ring) {
             (Aim::Fixed(Target::All), true) => dice.order(self.nodes),
             (_, true) => return Err("a ring consists of all nodes, so it takes no target".to_owned()),
@@ -220,7 +220,7 @@ mod tests {
     #[test]
     fn every_fault_has_its_turn_and_the_times_add_up() {
         for seed in 0..100 {
-            let Schedule { steps, rest } = drawn(seed, 15);
+            let Schedule { steps, rest, .. } = drawn(seed, 15);
             for action in [Action::Isolate, Action::Partition, Action::Kill] {
                 assert!(steps[..3].iter().any(|step| step.action == action));
             }

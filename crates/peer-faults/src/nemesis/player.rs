@@ -1,8 +1,8 @@
 //! Plays a schedule: runs the faults that the conductor cues, records them, and explains a run that fails.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,19 @@ use tokio::sync::{mpsc, watch};
 use super::cluster::Cluster;
 use super::conductor::{Aimed, Conductor, Cue, EXTENSION, Start};
 use super::coverage::Coverage;
-use super::crashes;
 use super::evidence::{Evidence, Losses, error};
 use super::inject::Injector;
 use super::injection::Injection;
 use super::recovery::{Recovery, Stall};
 use super::roles::Roles;
-use super::schedule::{Action, Event, Step, Target};
+use super::schedule::{Action, Event, Schedule, Step, Target};
 use super::trial::{Plan, Trial};
+use super::triggers::{Sign, Source};
+use super::{crashes, untested};
+use crate::history::Manner;
+
+/// How many passes a repeated schedule may add until each of its faults has had an effect.
+const EXTRA_PASSES: u32 = 10;
 
 pub(super) struct Player<'a> {
     pub(super) cluster: Cluster,
@@ -59,13 +64,16 @@ impl<'a> Player<'a> {
             let mut has_played = has_played.subscribe();
             async move { io_thread::is_set(&mut has_played).await }
         };
-        let injector = Injector::new(&self.cluster, &plan.schedule, self.recovery.limit, &self.stop);
+        let is_repeated = self.trial.round().is_some() || plan.schedule.repeat.is_some();
+        let injector = Injector::new(&self.cluster, &plan.schedule, is_repeated, self.recovery.limit, &self.stop);
         let crash = crashes::first_failure(&self.cluster.nodes, &self.cluster.scope, is_over);
         let (crash, (injected, conducted)) =
             tokio::join!(async { crash.await.inspect(|_| self.stop.send_modify(|stop| *stop = true)) }, async {
                 (self.play_steps(plan, &injector).await, has_played.send_replace(true)).0
             },);
         crash.iter().for_each(|crash| _ = self.trial.crash.get_or_init(|| crash.clone()));
+        self.recovery.set_manner(Manner::default());
+        self.doubt_roles(plan);
         let evidence = injector.evidence.into_inner();
         let explained = |error| evidence.with_files(evidence.with_overlaps(error));
         match (crash, injected, conducted) {
@@ -86,8 +94,36 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Records a caveat even if it does not stand, because it then refutes those of other rounds.
+    fn doubt(&self, doubt: Doubt, stands: bool) {
+        let caveat = self.cluster.scope.incidents().raise(doubt);
+        if !stands {
+            caveat.withdraw();
+        }
+    }
+
+    /// Warns of the roles that the default faults, or a campaign, have looked for in vain.
+    fn doubt_roles(&self, plan: &Plan) {
+        for (role, was_found) in self.roles.asked.take().into_iter().filter(|_| plan.is_drawn) {
+            let mut assumed = plan.schedule.steps.iter().flat_map(|step| &step.holders);
+            if self.trial.round().is_some() || assumed.any(|holder| holder.role.eq_ignore_ascii_case(&role)) {
+                self.doubt(Doubt::RoleNotFound(role), !was_found);
+            }
+        }
+    }
+
+    /// Whether another pass follows when the schedule has had so many.
+    fn goes_on(&self, schedule: &Schedule, passes: u32) -> bool {
+        let (Some(least), scope) = (schedule.repeat, &self.cluster.scope) else { return false };
+        let has_time =
+            self.trial.timetrap.is_none_or(|limit| scope.since().elapsed() / passes * (passes + 1) < limit / 4 * 3);
+        let may_add = has_time && passes < least + EXTRA_PASSES && !self.trial.is_probe;
+        untested::needs_pass(&scope.incidents().fault_caveats()) && may_add || passes < least
+    }
+
     /// Fails if the faults on files have tested nothing.
     fn check_effects(&self, evidence: &Evidence<'_>) -> Result<(), Error> {
+        evidence.losses.iter().filter(|it| it.had_files).for_each(|it| self.doubt(Doubt::NothingSynced, !it.had_syncs));
         match evidence.losses {
             // The first round of a campaign has checked this. A later one may have few faults, and early ones.
             _ if self.trial.hunt.as_ref().is_some_and(|hunt| !hunt.is_first) => return Ok(()),
@@ -96,7 +132,6 @@ impl<'a> Player<'a> {
                 let hint = "keep the data in the working directory of each node, or choose `Fault::kill()`";
                 return Err(error(ErrorKind::Returned, what).hint(hint));
             }
-            Some(Losses { had_syncs: false, .. }) => drop(self.cluster.scope.incidents().raise(Doubt::NothingSynced)),
             _ => {}
         }
         // A shortened schedule may come too early for its file. The shrinker must not take that for the same failure.
@@ -111,9 +146,6 @@ impl<'a> Player<'a> {
     ) -> (Result<(), Error>, Option<Result<(), Stall>>) {
         let Self { cluster, roles, recovery, trial, .. } = self;
         let coverage = Coverage::new(cluster.scope.incidents(), &schedule.steps, *is_drawn, lanes);
-        if trial.hunt.is_some() && *is_drawn {
-            coverage.excuse_triggers();
-        }
         let ((cues, inbox), curfew) = (mpsc::unbounded_channel(), Deadline::after(*time_limit));
         let conductor = Conductor {
             schedule,
@@ -124,10 +156,12 @@ impl<'a> Player<'a> {
             cues,
             curfew,
             has_recovered: Cell::default(),
+            last_hit: RefCell::default(),
+            goes_on: &|passes| self.goes_on(schedule, passes),
         };
-        let overhear = trial.hunt.as_ref().filter(|hunt| hunt.guide.is_some()).map(|hunt| {
-            |line: &str, rank, at: Instant| {
-                hunt.log.lock().add(line, rank, at.saturating_duration_since(cluster.scope.since()))
+        let overhear = trial.round().map(|hunt| {
+            |sign: Sign<'_>, source: &Source| {
+                hunt.log.lock().add(sign, source.rank, source.at.saturating_duration_since(cluster.scope.since()))
             }
         });
         let conducting = async {
@@ -161,6 +195,7 @@ impl<'a> Player<'a> {
                         index,
                         played,
                         roles,
+                        ranks: aimed.hit.iter().filter_map(|node| self.cluster.rank_of(node)).collect(),
                         took_effect: false,
                         began,
                         healed: None,
@@ -181,9 +216,15 @@ impl<'a> Player<'a> {
                 };
             let result = match start {
                 Start::Now { aimed, planned, actual } => inject(aimed, None, [planned, actual]).await,
-                Start::AfterEvent { source, event, at } => {
-                    self.after_event(step, source, at, async |aimed| {
-                        inject(aimed, Some((source, &event)), Default::default()).await
+                Start::AfterEvent { source: Source { rank, at, hold }, event } => {
+                    self.after_event(step, rank, at, async |aimed| {
+                        let mut injecting = pin!(inject(aimed, Some((rank, &event)), Default::default()));
+                        tokio::select! {
+                            biased;
+                            result = &mut injecting => return result,
+                            () = injector.board.until_begun(index) => drop(hold),
+                        }
+                        injecting.await
                     })
                     .await
                 }
@@ -219,7 +260,7 @@ impl<'a> Player<'a> {
             let hit = match &step.target {
                 Target::All => nodes.clone(),
                 Target::Ranks(ranks) => ranks.iter().map(|rank| nodes[*rank].clone()).collect(),
-                Target::Source => vec![nodes[source].clone()],
+                Target::Source | Target::Same => vec![nodes[source].clone()],
                 Target::Role(role) => {
                     let node = self.roles.holder_within(role, EXTENSION).await?;
                     holders.set(vec![(role.clone(), node.clone())]);

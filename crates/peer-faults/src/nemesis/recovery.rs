@@ -8,13 +8,15 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline, UNLIMITED};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::api::warning::{Policy, Warning};
+use peer_runtime::api::incidents::Incidents;
+use peer_runtime::api::warning::Warning;
+use peer_runtime::diag::caveat::Doubt;
 use peer_runtime::origin::Peer;
 use peer_runtime::scope::eventually;
 
 use super::evidence::{Evidence, error};
 use super::trial::Trial;
-use crate::history::{Changes, violation};
+use crate::history::{Changes, Manner, violation};
 
 /// How many operations of each history must succeed between two episodes, unless the test sets another number.
 pub(super) const PROGRESS: usize = 20;
@@ -26,6 +28,7 @@ pub(super) struct Recovery {
     pub(super) operations: usize,
     pub(super) limit: Duration,
     pub(super) trial: Arc<Trial>,
+    pub(super) incidents: Arc<Incidents>,
 }
 
 /// The cluster did not recover in time, although no fault was in effect.
@@ -71,11 +74,22 @@ impl Recovery {
                 _ if !has_gained(1) => Lack::Success,
                 // One failure proves nothing, because its connection may have broken during the fault.
                 Changes { accepted: 0, failed: 2.., .. } => Lack::Change,
-                _ => continue,
+                _ => {
+                    let (successes, errors) = (history.progress().unwrap_or(before) - before, history.errors(begun));
+                    if !has_gained(operations.min(PROGRESS).min(errors)) {
+                        let (operations, within) = (successes + errors, self.limit);
+                        self.incidents.raise(Doubt::Trickle { successes, operations, within });
+                    }
+                    continue;
+                }
             };
             return Err(Stall { lack, last_attempt: history.last_error() });
         }
         Ok(())
+    }
+
+    pub(super) fn set_manner(&self, manner: Manner) {
+        self.trial.histories.lock().iter().for_each(|history| history.set_manner(manner));
     }
 
     /// Tells the histories that a fault is healed, so that their clients read the old keys again.
@@ -85,7 +99,8 @@ impl Recovery {
 
     /// Raises a caveat for each client that has not succeeded since the last faults ended at `since`. The progress of
     /// the other clients hides such a client.
-    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str, policy: Policy) {
+    pub(super) async fn doubt_silent_clients(&self, since: Instant, faults: &str) {
+        let policy = self.incidents.policy();
         let histories = self.trial.histories.lock().clone();
         let have_all_succeeded = async || histories.iter().all(|history| history.silent_clients(since).is_empty());
         // A node may need much longer than the others, for example until TCP retransmits after a long partition.

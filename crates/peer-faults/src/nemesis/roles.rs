@@ -1,6 +1,7 @@
 //! Finds the nodes that have the roles of a test, and aims recorded faults at them.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -26,6 +27,8 @@ pub(super) struct Roles<'a> {
     finders: Vec<(String, Finder<'a>)>,
     /// Locked during each call of a finder, because the finders may share a connection.
     turn: Mutex<()>,
+    /// The roles that were looked up, in lower case, each with whether it ever had a node.
+    pub(super) asked: RefCell<BTreeMap<String, bool>>,
 }
 
 impl<'a> Roles<'a> {
@@ -58,7 +61,8 @@ impl<'a> Roles<'a> {
 
     async fn find(&self, role: &str) -> Result<Peer, String> {
         let _turn = self.turn.lock().await;
-        self.finder(role)?().await
+        self.asked.borrow_mut().entry(role.to_ascii_lowercase()).or_default();
+        self.finder(role)?().await.inspect(|_| _ = self.asked.borrow_mut().insert(role.to_ascii_lowercase(), true))
     }
 
     /// Returns the node that has `role`, or `None` if the role is still vacant after `limit`.

@@ -3,21 +3,23 @@
 //! A schedule specifies the gaps between faults, not wall-clock times, because the duration of restarts and elections
 //! varies. So a slow machine injects the same faults, into a cluster that has recovered.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use peer_disk::Moment;
 use peer_report::campaign::counted;
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::words::quoted;
+use crate::history::Manner;
 
 /// The start of the first line of a schedule file. The format version follows it.
 pub(super) const MAGIC: &str = "peer schedule";
 /// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`, `flip_bit`,
-/// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds the faults of clocks. A schedule
-/// is written in the first version that can express it.
-pub(super) const VERSIONS: [&str; 5] = ["1", "2", "3", "4", "5"];
+/// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds the faults of clocks. Version 6
+/// adds `repeat`, `client_patience`, `client_pace`, `same node` and `when syncing`. A schedule is written
+/// in the first version that can express it.
+pub(super) const VERSIONS: [&str; 6] = ["1", "2", "3", "4", "5", "6"];
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
 pub(super) const LONGEST: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
@@ -27,6 +29,9 @@ pub(crate) struct Schedule {
     pub(crate) steps: Vec<Step>,
     /// The fault-free time after all faults have ended.
     pub(crate) rest: Duration,
+    /// The least number of *passes* through the steps. If it is set, further passes follow while a fault has had no effect.
+    pub(super) repeat: Option<u32>,
+    pub(super) clients: Manner,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -53,8 +58,8 @@ pub(super) struct Trigger {
 pub(super) enum Event {
     /// A node has printed a line that contains this text.
     Line(String),
-    /// A node has synced a file that matches this pattern.
-    Sync(String),
+    /// A node syncs a file that matches this pattern.
+    Sync(Moment, String),
 }
 
 /// The node that has a role.
@@ -107,12 +112,22 @@ pub(super) enum Target {
     Role(String),
     /// The node on which the event of the trigger occurred.
     Source,
+    /// The nodes that the last step without a trigger has hit.
+    Same,
 }
 
 impl Schedule {
     /// Returns when the last fault ends.
     pub(super) fn end(&self) -> Duration {
         self.steps.iter().map(Step::end).max().unwrap_or_default()
+    }
+
+    /// Returns the rest for a schedule with only these steps. The last of them may be a trigger whose event comes only
+    /// just before the next step is due.
+    pub(super) fn rest_after(&self, indices: impl Iterator<Item = usize> + Clone) -> Duration {
+        let end = indices.clone().map(|index| self.steps[index].end()).max().unwrap_or_default();
+        let next = self.steps[indices.max().map_or(0, |last| last + 1)..].iter().find(|next| next.at > end);
+        next.map_or(self.rest, |next| self.rest.max(next.at - end))
     }
 
     pub(super) fn has_overlaps(&self) -> bool {
@@ -127,12 +142,22 @@ impl Schedule {
     /// Counts the faults, and names them if they are few.
     pub(crate) fn brief(&self) -> String {
         let count = counted(self.steps.len(), "fault");
-        if (1..=2).contains(&self.steps.len()) { format!("{count} ({})", listed(&self.steps)) } else { count }
+        let names = (1..=2).contains(&self.steps.len()).then(|| format!(" ({})", listed(&self.steps)));
+        let passes = self.repeat.filter(|passes| *passes > 1).map(|passes| format!(" {passes} times"));
+        [count].into_iter().chain(names).chain(passes).collect()
     }
 
-    /// Describes the configured faults that wait for an event.
-    pub(crate) fn triggers(&self) -> BTreeSet<String> {
-        self.steps.iter().filter(|step| step.trigger.is_some()).map(Step::fault).collect()
+    /// Sets the least number of passes. One pass needs a setting only if a fault may miss its effect by chance. Damage to
+    /// files is never repeated, because it adds up.
+    pub(crate) fn repeated(self, passes: u32) -> Self {
+        let may_miss = |Step { action, trigger, .. }: &Step| {
+            trigger.is_some()
+                || action.is_of_network()
+                || matches!(action, Action::TornPowerOff(_) | Action::DelaySyncs(_))
+        };
+        let damages = self.steps.iter().any(|step| matches!(step.action, Action::Damage { .. }));
+        let is_needed = self.steps.iter().any(|step| passes > 1 || may_miss(step));
+        Self { repeat: if damages { self.repeat } else { is_needed.then_some(passes) }, ..self }
     }
 
     pub(super) fn has_triggers(&self) -> bool {
@@ -161,9 +186,17 @@ impl Step {
         self.trigger.as_ref().map(|trigger| &trigger.event)
     }
 
+    /// Whether the sync that triggers this step waits until the fault is in effect. It does not if the fault first calls
+    /// a function of the test, which may need an answer of that node.
+    pub(super) fn holds_sync(&self) -> bool {
+        let calls_test = matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
+        matches!(self.trigger, Some(Trigger { event: Event::Sync(..), delay: Duration::ZERO })) && !calls_test
+    }
+
     /// Returns the first version of the format that has this step.
     fn version(&self) -> usize {
         match self.action {
+            _ if self.target == Target::Same || matches!(self.event(), Some(Event::Sync(Moment::Before, _))) => 6,
             Action::Clock(_) => 5,
             _ if self.trigger.is_some() || !self.holders.is_empty() => 4,
             Action::Slow(_) => 4,
@@ -180,7 +213,7 @@ impl Step {
             (Target::Ranks(ranks), [Holder { role, rank }]) if *ranks == [*rank] => format!("{action} {role}"),
             (Target::Ranks(ranks), _) if ranks.len() == 1 || self.action == Action::Ring => action,
             (Target::Ranks(ranks), _) => format!("{action} of {} nodes", ranks.len()),
-            (Target::Source, _) => action,
+            (Target::Source | Target::Same, _) => action,
             (target, _) => format!("{action} {target}"),
         };
         self.event().map(|event| format!("{fault} when {event}")).unwrap_or(fault)
@@ -188,6 +221,14 @@ impl Step {
 }
 
 impl Action {
+    pub(super) fn ends_process(&self) -> bool {
+        matches!(self, Self::Kill | Self::PowerOff | Self::TornPowerOff(_) | Self::Damage { .. })
+    }
+
+    pub(super) fn is_of_network(&self) -> bool {
+        matches!(self, Self::Isolate | Self::Partition | Self::Mute | Self::Delay(_) | Self::Loss(_) | Self::Ring)
+    }
+
     /// Describes the action without the seed that a schedule has drawn for it.
     pub(super) fn configured(&self) -> String {
         match self {
@@ -207,8 +248,12 @@ pub(super) fn is_role(name: &str) -> bool {
 
 impl fmt::Display for Schedule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let versions = self.steps.iter().map(Step::version);
+        let has_settings = self.repeat.is_some() || self.clients != Manner::default();
+        let versions = self.steps.iter().map(Step::version).chain(has_settings.then_some(6));
         writeln!(f, "{MAGIC} {}", versions.chain([if self.has_overlaps() { 3 } else { 1 }]).max().unwrap_or(1))?;
+        self.repeat.iter().try_for_each(|passes| writeln!(f, "repeat {passes}"))?;
+        self.clients.patience.iter().try_for_each(|time| writeln!(f, "client_patience {time:?}"))?;
+        self.clients.pace.iter().try_for_each(|pace| writeln!(f, "client_pace {pace}"))?;
         let mut now = Duration::ZERO;
         for (index, step) in self.steps.iter().enumerate() {
             let goes_on = self.steps.get(index + 1).is_some_and(|next| next.at < step.end());
@@ -236,7 +281,8 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line(text) => f.write_str(&quoted(text)),
-            Self::Sync(pattern) => write!(f, "synced {}", quoted(pattern)),
+            Self::Sync(Moment::Before, pattern) => write!(f, "syncing {}", quoted(pattern)),
+            Self::Sync(Moment::After, pattern) => write!(f, "synced {}", quoted(pattern)),
         }
     }
 }
@@ -280,6 +326,7 @@ impl fmt::Display for Target {
             Self::Ranks(ranks) => f.write_str(&ranks.iter().map(usize::to_string).collect::<Vec<_>>().join(",")),
             Self::Role(name) => f.write_str(name),
             Self::Source => f.write_str("it"),
+            Self::Same => f.write_str("same node"),
         }
     }
 }

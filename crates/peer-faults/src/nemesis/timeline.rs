@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::schedule::{Schedule, Step};
+use super::schedule::{Schedule, Step, Target};
 
 /// What happens to the step with this index.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -40,28 +40,38 @@ pub(super) fn turns(schedule: &Schedule) -> Vec<(Duration, Turn)> {
     turns.into_iter().map(|(at, turn)| (at - std::mem::replace(&mut now, at), turn)).collect()
 }
 
-/// Returns for each step the gap before its episode, if the step is the first of that episode.
+/// Returns for each step the gap before its episode, if the step is the first of that episode. The arming of a
+/// trigger does not end a gap.
 fn gaps(schedule: &Schedule) -> impl Iterator<Item = Option<Duration>> {
     let mut end = Duration::ZERO;
-    schedule.steps.iter().map(move |step| (step.at.checked_sub(end), end = end.max(step.end())).0)
+    schedule.steps.iter().map(move |step| {
+        let gap = step.at.checked_sub(end);
+        end = if step.trigger.is_some() { end } else { end.max(step.end()) };
+        gap
+    })
 }
 
 /// Returns the sum of the gaps before the episodes.
 pub(super) fn fault_free_time(schedule: &Schedule) -> Duration {
-    gaps(schedule).flatten().sum()
+    gaps(schedule).zip(&schedule.steps).filter_map(|(gap, step)| gap.filter(|_| step.trigger.is_none())).sum()
 }
 
 /// Returns the steps whose index `keeps` accepts. Those that overlapped keep their distance. The time that the other
-/// steps took is cut out: no gap is longer than the gap before the original episode.
+/// steps took is cut out: no gap is longer than the gap before the original episode. A step on the same node as
+/// a removed one takes over its target.
 pub(super) fn only(schedule: &Schedule, keeps: impl Fn(usize) -> bool) -> Vec<Step> {
     let [mut gap, mut end, mut cut] = [Duration::ZERO; 3];
-    let mut steps = Vec::new();
+    let (mut steps, mut removed) = (Vec::new(), None);
     for (index, (step, own_gap)) in schedule.steps.iter().zip(gaps(schedule)).enumerate() {
         gap = own_gap.unwrap_or(gap);
+        if step.trigger.is_none() && step.target != Target::Same {
+            removed = (!keeps(index)).then_some(step);
+        }
         if keeps(index) {
+            let Step { target, holders, .. } = removed.take_if(|_| step.target == Target::Same).unwrap_or(step).clone();
             cut += step.at.saturating_sub(end + gap);
             end = end.max(step.end());
-            steps.push(Step { at: step.at - cut, ..step.clone() });
+            steps.push(Step { at: step.at - cut, target, holders, ..step.clone() });
         }
     }
     steps
@@ -105,8 +115,16 @@ mod tests {
                 Begin(index) => renumber(index).map(Begin),
                 End(index) => renumber(index).map(End),
             });
-            let left = Schedule { steps: only(schedule, keeps), rest: Duration::ZERO };
+            let left = Schedule { steps: only(schedule, keeps), ..Schedule::default() };
             assert!(turns(&left).into_iter().map(|(_, turn)| turn).eq(expected), "{left}");
         }
+    }
+
+    #[test]
+    fn a_fault_on_the_same_node_keeps_its_node() {
+        let schedule =
+            read("kill 0 for 1s\nmute 2 for 1s where leader is 2\npause same node for 1s\nkill same node for 1s");
+        let left = read("kill 0 for 1s\npause 2 for 1s where leader is 2\nkill same node for 1s");
+        assert_eq!(only(&schedule, |index| index != 1), left.steps);
     }
 }

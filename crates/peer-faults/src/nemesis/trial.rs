@@ -10,9 +10,10 @@ use peer_report::campaign::counted;
 use peer_runtime::api::incident::Judged;
 use peer_runtime::scope::{self, Scope};
 
-use super::guide::{Guide, Log};
+use super::guide::Guide;
 use super::injection::{self, Injection};
 use super::schedule::Schedule;
+use super::sightings::Log;
 use crate::history::{self, HistoryOwner, Recording};
 use crate::network::Net;
 use crate::seed;
@@ -23,6 +24,10 @@ pub(crate) struct Trial {
     pub(crate) is_attempt: bool,
     /// A schedule that the shrinker wants to try. It overrides the test's own schedule.
     pub(crate) candidate: Option<Schedule>,
+    /// Whether the candidate gets no more passes than it names.
+    pub(crate) is_probe: bool,
+    /// The time limit of the attempt.
+    pub(crate) timetrap: Option<Duration>,
     /// The seed of a round after the first. It overrides `PEER_SEED`.
     pub(crate) round_seed: Option<u64>,
     /// Set in a round of a campaign.
@@ -48,6 +53,8 @@ pub(crate) struct Plan {
     pub(super) lanes: Vec<Option<usize>>,
     /// No fault begins after the run has taken this long.
     pub(super) time_limit: Duration,
+    /// Whether the run is longer or busier than the test has asked for, so that its time limit may not suffice.
+    pub(crate) is_heavy: bool,
 }
 
 /// What a campaign and the nemesis of one of its rounds tell each other.
@@ -55,7 +62,7 @@ pub(crate) struct Hunt {
     /// The first round is an ordinary run.
     pub(crate) is_first: bool,
     pub(crate) guide: Option<Arc<Mutex<Guide>>>,
-    /// What the nodes have printed, for the guide.
+    /// What the nodes have printed and synced.
     pub(crate) log: Mutex<Log>,
     pub(crate) fitness: Arc<Fitness>,
 }
@@ -90,20 +97,28 @@ impl Trial {
         self.injected.lock().iter_mut().rfind(|injection| injection.index == index).into_iter().for_each(change);
     }
 
-    /// Returns the schedule that repeats the injected faults, and how many of its steps include all that began before
-    /// `time`.
-    pub(crate) fn played(&self, time: Duration) -> Option<(Schedule, usize)> {
-        Some(injection::played(&self.plan.get()?.schedule, &self.injected.lock(), time))
+    /// Returns the hunt if this is a round of a campaign, and not the only run of a test that cannot have rounds.
+    pub(crate) fn round(&self) -> Option<&Hunt> {
+        self.hunt.as_ref().filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
+    }
+
+    /// Returns the schedule that repeats the injected faults.
+    pub(crate) fn played(&self) -> Option<Schedule> {
+        Some(injection::played(&self.plan.get()?.schedule, &self.injected.lock()))
+    }
+
+    /// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
+    pub(crate) fn suspects(&self, time: Duration) -> Vec<Injection> {
+        injection::suspects(&self.injected.lock(), time)
+    }
+
+    pub(crate) fn had_overlap(&self) -> bool {
+        injection::has_overlap(&self.effective())
     }
 
     /// Returns the faults that have taken effect.
     pub(crate) fn effective(&self) -> Vec<Injection> {
         self.injected.lock().iter().filter(|injection| injection.took_effect).cloned().collect()
-    }
-
-    /// Returns the triggers that have fired, each with whether it had an effect.
-    pub(crate) fn fired(&self) -> Vec<(String, bool)> {
-        self.injected.lock().iter().filter_map(|it| Some((it.trigger()?, it.took_effect))).collect()
     }
 
     /// Counts the operations of all histories.

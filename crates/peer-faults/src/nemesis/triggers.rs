@@ -3,10 +3,13 @@
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Instant;
 
 use glob::Pattern;
 use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_disk::{Moment, SyncHold};
 use peer_runtime::origin::Peer;
 use tokio::sync::mpsc;
 
@@ -19,18 +22,30 @@ use crate::disk;
 #[derive(Clone, Copy)]
 pub(super) enum Sign<'a> {
     Line(&'a str),
-    Sync(&'a Path),
+    Sync(Moment, &'a Path),
 }
+
+/// The node and the time of a sign.
+pub(super) struct Source {
+    pub(super) rank: usize,
+    pub(super) at: Instant,
+    /// Set if the sign is a sync that waits.
+    pub(super) hold: Option<Arc<SyncHold>>,
+}
+
+/// The syncs that the armed steps hold. The threads of the disks read this list.
+pub(super) type Wanted = Arc<Mutex<Vec<(Moment, Pattern)>>>;
 
 /// The steps that wait for their events, oldest first.
 pub(super) struct Armed<'a> {
     steps: &'a [Step],
-    waiting: Vec<(usize, Option<Pattern>)>,
+    waiting: Vec<(usize, Option<(Moment, Pattern)>)>,
+    pub(super) wanted: Wanted,
 }
 
 impl<'a> Armed<'a> {
     pub(super) fn new(steps: &'a [Step]) -> Self {
-        Self { steps, waiting: Vec::new() }
+        Self { steps, waiting: Vec::new(), wanted: Arc::default() }
     }
 
     /// Arms a step in place of the earlier steps with its event. So the faults of a rare event do not pile up.
@@ -38,11 +53,18 @@ impl<'a> Armed<'a> {
         let step = &self.steps[index];
         self.waiting
             .retain(|(other, _)| self.steps[*other].event() != step.event() || self.steps[*other].at == step.at);
-        self.waiting.push((index, pattern_of(step)));
+        self.waiting.push((index, sync_of(step)));
+        self.update_wanted();
     }
 
     pub(super) fn disarm(&mut self) {
         self.waiting.clear();
+        self.update_wanted();
+    }
+
+    fn update_wanted(&self) {
+        let holding = self.waiting.iter().filter(|(index, _)| self.steps[*index].holds_sync());
+        *self.wanted.lock() = holding.filter_map(|(_, sync)| sync.clone()).collect();
     }
 
     /// Removes and returns the step that a sign of the node `source` fires. A step keeps waiting while that node's last
@@ -54,11 +76,11 @@ impl<'a> Armed<'a> {
         board: &Faults,
         can_hit: impl Fn(&Step) -> bool,
     ) -> Option<usize> {
-        let position = self.waiting.iter().position(|(index, pattern)| {
+        let position = self.waiting.iter().position(|(index, sync)| {
             let step = &self.steps[*index];
-            let matches = match (sign, step.event(), pattern) {
+            let matches = match (sign, step.event(), sync) {
                 (Sign::Line(line), Some(Event::Line(text)), _) => line.contains(text),
-                (Sign::Sync(path), _, Some(pattern)) => damage::matches(pattern, path),
+                (Sign::Sync(moment, path), _, Some(sync)) => is_match(sync, moment, path),
                 _ => false,
             };
             matches
@@ -68,36 +90,52 @@ impl<'a> Armed<'a> {
                         || entry.is_custom && matches!(step.action, Action::Custom(_))
                 })
         });
-        Some(self.waiting.remove(position?).0)
+        let (index, _) = self.waiting.remove(position?);
+        self.update_wanted();
+        Some(index)
     }
 }
 
-fn pattern_of(step: &Step) -> Option<Pattern> {
-    // The pattern was checked with its step.
-    if let Some(Event::Sync(pattern)) = step.event() { damage::pattern(pattern).ok() } else { None }
+/// Parses the pattern of a sync.
+pub(super) fn pattern(text: &str) -> Result<Pattern, String> {
+    if text == "." { Pattern::new(text).map_err(|error| error.to_string()) } else { damage::pattern(text) }
 }
 
-/// Calls `heard` with each line of the nodes, and with each sync if `hears_syncs` is set. It also gets the rank of the
-/// node and the time.
-pub(super) async fn listen(nodes: &[Peer], hears_syncs: bool, heard: impl Fn(Sign<'_>, usize, Instant)) -> Infallible {
-    let (sender, mut syncs) = mpsc::unbounded_channel::<(PathBuf, usize, Instant)>();
+fn sync_of(step: &Step) -> Option<(Moment, Pattern)> {
+    let Event::Sync(moment, text) = step.event()? else { return None };
+    // The pattern was checked with its step.
+    Some((*moment, pattern(text).ok()?))
+}
+
+fn is_match((wanted, pattern): &(Moment, Pattern), moment: Moment, path: &Path) -> bool {
+    *wanted == moment && damage::matches(pattern, path)
+}
+
+/// Calls `heard` with each line of the nodes, and with each sync if `wanted` is set.
+pub(super) async fn listen(nodes: &[Peer], wanted: Option<Wanted>, heard: impl Fn(Sign<'_>, Source)) -> Infallible {
+    let (sender, mut syncs) = mpsc::unbounded_channel::<(PathBuf, Moment, Source)>();
     let mut listeners: Vec<Pin<Box<_>>> = Vec::new();
     for (rank, node) in nodes.iter().enumerate() {
-        if hears_syncs && let Ok(device) = disk::device(node, "when_synced") {
+        if let Some(wanted) = wanted.clone()
+            && let Ok(device) = disk::device(node, "when_synced")
+        {
             let sender = sender.clone();
-            device.follow_syncs(Box::new(move |path| sender.send((path.to_owned(), rank, Instant::now())).is_ok()));
+            device.follow_syncs(Box::new(move |path, moment, hold| {
+                let hold = wanted.lock().iter().any(|sync| is_match(sync, moment, path)).then(|| Arc::clone(hold));
+                sender.send((path.to_owned(), moment, Source { rank, at: Instant::now(), hold })).is_ok()
+            }));
         }
         let heard = &heard;
         listeners.push(Box::pin(node.handle.follow_lines(move |line, at| match line.text() {
-            text if text.contains('\x1b') => heard(Sign::Line(&line.plain_text()), rank, at),
-            text => heard(Sign::Line(text), rank, at),
+            text if text.contains('\x1b') => heard(Sign::Line(&line.plain_text()), Source { rank, at, hold: None }),
+            text => heard(Sign::Line(text), Source { rank, at, hold: None }),
         })));
     }
     loop {
         tokio::select! {
             biased;
             Some(never) = io_thread::next(&mut listeners) => return never,
-            Some((path, rank, at)) = syncs.recv() => heard(Sign::Sync(&path), rank, at),
+            Some((path, moment, source)) = syncs.recv() => heard(Sign::Sync(moment, &path), source),
         }
     }
 }
@@ -122,10 +160,14 @@ mod tests {
     fn each_step_fires_once_and_only_for_its_event() {
         let steps = steps("kill it for 1s when Won\npause it for 1s when Won\nkill it for 1s when synced wal/*");
         let (mut armed, won) = (armed(&steps), Sign::Line("n1: Won election"));
-        let others = [Sign::Line("won wal/1"), Sign::Sync("Won".as_ref()), Sign::Sync("wal/1/2".as_ref())];
-        let signs = others.into_iter().chain([won, Sign::Sync("wal/1".as_ref()), won, won]);
+        let synced = |path: &'static str| Sign::Sync(Moment::After, path.as_ref());
+        let syncing = Sign::Sync(Moment::Before, "wal/1".as_ref());
+        assert_eq!(armed.wanted.lock().len(), 1);
+        let others = [Sign::Line("won wal/1"), synced("Won"), synced("wal/1/2"), syncing];
+        let signs = others.into_iter().chain([won, synced("wal/1"), won, won]);
         let fired: Vec<_> = signs.map(|sign| armed.fire(sign, 0, &Faults::default(), |_| true)).collect();
-        assert_eq!(fired, [None, None, None, Some(0), Some(2), Some(1), None]);
+        assert_eq!(fired, [None, None, None, None, Some(0), Some(2), Some(1), None]);
+        assert!(armed.wanted.lock().is_empty());
     }
 
     #[test]

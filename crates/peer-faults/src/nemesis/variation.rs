@@ -16,7 +16,7 @@ use super::schedule::{Action, Event, Schedule, Step, Target};
 
 /// What a round chooses from where the test has left the default: from an instant restart to a long outage.
 const LASTINGS: [Range<Duration>; 4] = [BRIEF, LASTING, LASTING, millis(2000, 4000)];
-const BRIEF: Range<Duration> = millis(0, 300);
+pub(super) const BRIEF: Range<Duration> = millis(0, 300);
 /// After this time, an episode takes no further faults. A cluster without any rest accepts no writes that it could lose.
 const EPISODE: Duration = Duration::from_secs(5);
 const SHORT_GAPS: Range<Duration> = millis(0, 200);
@@ -26,15 +26,23 @@ const fn millis(from: u64, to: u64) -> Range<Duration> {
     Duration::from_millis(from)..Duration::from_millis(to)
 }
 
+/// What a round may add to the lanes of its test.
+pub(super) struct Extras<'a> {
+    pub(super) guide: Option<&'a mut Guide>,
+    pub(super) lane: bool,
+    /// Triggers on a message that the guide has learned.
+    pub(super) ambush: bool,
+}
+
 /// Returns the schedule of one round. Without a guide, the seed alone decides it.
 pub(super) fn draw(
     menu: &Menu,
     seed: u64,
     duration: Duration,
-    guide: Option<&mut Guide>,
+    extras: Extras<'_>,
     check: impl Fn(&Step) -> Result<(), String>,
 ) -> Result<Schedule, String> {
-    let varied = varied(menu, seed, guide);
+    let varied = varied(menu, seed, extras);
     let (mut schedule, _) = varied.draw(seed, duration, check)?;
     let name = |action: &Action| match action {
         Action::TornPowerOff(_) => Action::PowerOff.configured(),
@@ -68,17 +76,17 @@ fn add_rests(steps: &mut [Step], gap: Duration, is_destructive: impl Fn(&Step) -
     }
 }
 
-fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
+fn varied(menu: &Menu, seed: u64, Extras { guide, lane, ambush }: Extras<'_>) -> Menu {
     let mut round = Round { menu, dice: Dice::new(!seed), guide };
     let mut lanes: Vec<Vec<Fault>> = menu.lanes.iter().map(|lane| round.mix(lane)).collect();
     let listed: Vec<&Fault> = menu.lanes.iter().flatten().collect();
     let spares: Vec<&Fault> = listed.iter().copied().filter(|it| it.event.is_none() && menu.may_overlap(it)).collect();
     // The functions of a custom fault may need a healthy cluster.
     if !spares.is_empty() && lanes.iter().flatten().all(|fault| fault.custom.is_none()) {
-        if round.dice.happens(0.5) {
+        if lane && round.dice.happens(0.5) {
             lanes.push(round.mix(&spares.iter().copied().cloned().collect::<Vec<_>>()));
         }
-        if let Some((cause, triggers)) = round.ambush(&spares) {
+        if ambush && let Some((cause, triggers)) = round.ambush(&spares) {
             // A fault that may overlap others can join any lane.
             lanes[0].extend(cause.iter().chain(&cause).cloned());
             lanes.push(triggers);
@@ -93,10 +101,10 @@ fn varied(menu: &Menu, seed: u64, guide: Option<&mut Guide>) -> Menu {
     Menu { lanes, gaps: Some(gaps), ..menu.clone() }
 }
 
-struct Round<'a> {
-    menu: &'a Menu,
-    dice: Dice,
-    guide: Option<&'a mut Guide>,
+pub(super) struct Round<'a> {
+    pub(super) menu: &'a Menu,
+    pub(super) dice: Dice,
+    pub(super) guide: Option<&'a mut Guide>,
 }
 
 impl Round<'_> {
@@ -117,7 +125,7 @@ impl Round<'_> {
     }
 
     /// Chooses for how long the fault lasts in this round.
-    fn timed(&mut self, fault: &Fault) -> Fault {
+    pub(super) fn timed(&mut self, fault: &Fault) -> Fault {
         let lasting = match fault.lasting.as_ref().or(self.menu.lasting.as_ref()) {
             Some(range) => self.part_of(range),
             None if fault.custom.is_some() => self.part_of(&LASTING),
@@ -137,7 +145,7 @@ impl Round<'_> {
     /// Chooses a message that the guide has learned. Returns one of `faults` that this message follows, and one or two of
     /// them as its triggers.
     fn ambush(&mut self, faults: &[&Fault]) -> Option<(Option<Fault>, Vec<Fault>)> {
-        let guide = self.guide.as_deref_mut().filter(|_| self.dice.happens(0.8))?;
+        let guide = self.guide.as_deref_mut()?;
         let text = guide.text(&mut self.dice)?;
         let cause = self.dice.weighted(faults.iter().map(|fault| guide.follows(&text, &kind(fault))));
         let weights: Vec<f64> = faults.iter().map(|fault| self.weight(fault)).collect();
@@ -166,7 +174,7 @@ impl Menu {
     }
 
     /// Whether the fault destroys nothing, or no more than a fault that the test injects into all nodes at once.
-    fn may_overlap(&self, fault: &Fault) -> bool {
+    pub(super) fn may_overlap(&self, fault: &Fault) -> bool {
         let mut of_all = self.lanes.iter().flatten().filter(|other| self.hits_all(other));
         match fault.action {
             Action::Damage { .. } | Action::Custom(_) => false,
@@ -190,7 +198,8 @@ mod tests {
 
     fn rounds(faults: &[Fault], times: Option<Range<Duration>>) -> impl Iterator<Item = Schedule> {
         let menu = Menu { lanes: vec![faults.to_vec()], lasting: times.clone(), gaps: times, nodes: 3 };
-        (0..200).map(move |seed| draw(&menu, seed, Duration::from_secs(20), None, |_| Ok(())).unwrap())
+        let extras = || Extras { guide: None, lane: true, ambush: false };
+        (0..200).map(move |seed| draw(&menu, seed, Duration::from_secs(20), extras(), |_| Ok(())).unwrap())
     }
 
     fn overlap(schedule: &Schedule, actions: [Action; 2]) -> bool {

@@ -3,7 +3,6 @@
 //! Only the test's body shows whether it has a nemesis. So the first round begins as any attempt does, and the other
 //! rounds join it as soon as its nemesis has drawn a schedule.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
@@ -14,18 +13,23 @@ use peer_base::util::setting;
 use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{Campaigning, Ended};
-use peer_report::campaign::{Campaign, SHRUNK_FILE, State};
+use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
 use peer_runtime::api::warning::{Policy, Warning};
 use peer_runtime::diag::caveat::Doubt;
 
+use super::agenda::Agenda;
+use super::attempt::conclude;
 use super::cause::Cause;
 use super::evidence::add_replay;
 use super::rerun::{Ran, Voice, discard};
+use super::shrinking::Shrinking;
 use super::tally::{Round, Tally};
-use crate::nemesis::{Fitness, Guide, Hunt, SHRINK, Trial, shrink_limit};
+use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
 use crate::seed::Drawing;
+
+const OVERLONG: &str = "it was longer or busier than an ordinary run, and exceeded the `timetrap` of the test";
 
 pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     let attempting = &harness.attempting;
@@ -39,7 +43,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         begun: AtomicU32::new(1),
         tally: Mutex::new(Tally::new(summary)),
         last: Mutex::default(),
-        fired: Mutex::default(),
+        agenda: Agenda::default(),
         turn: Mutex::default(),
     };
     if attempting.test.should_panic != ShouldPanic::No {
@@ -47,9 +51,11 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     }
     let mut expected = Expected::default();
     let ordinary = thread::scope(|threads| {
+        let busy = rounds.agenda.busy();
         // If a thread cannot start, the campaign has fewer rounds at once.
         let _ = thread::Builder::new().spawn_scoped(threads, || {
             let Ok(seed) = *rounds.fitness.wait() else { return };
+            rounds.publish(State::Running);
             for _ in 1..harness.parallel {
                 let rounds = &rounds;
                 let _ = thread::Builder::new().spawn_scoped(threads, move || rounds.work(seed));
@@ -58,12 +64,14 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         let _no_nemesis = NoNemesis(&rounds.fitness);
         let first = Ran::new(attempting, Trial { hunt: Some(rounds.hunt(true)), ..Trial::default() }, Voice::Loud);
         let Some(&Ok(seed)) = rounds.fitness.get() else { return Some(first) };
-        let triggers = first.trial.plan.get().map(|plan| plan.schedule.triggers()).unwrap_or_default();
-        expected = Expected { triggers, policy: first.policy, has_time: rounds.since.elapsed() < harness.limit / 2 };
+        expected = Expected { policy: first.policy, has_time: rounds.since.elapsed() < harness.limit / 2 };
         rounds.add(first, 1);
-        for fault in rounds.unfired(&expected) {
-            attempting.note(Note::Campaign(format!("the trigger `{fault}` has not fired in the first round")));
+        for doubt in rounds.untested(&expected) {
+            if let Doubt::TriggerNotFired(fault) = doubt {
+                attempting.note(Note::Campaign(format!("the trigger `{fault}` has not fired in the first round")));
+            }
         }
+        drop(busy);
         (harness.release)();
         rounds.work(seed);
         None
@@ -72,7 +80,7 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
         attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
     }
-    Ended::Ordinary(Box::new(first.conclude(attempting)))
+    Ended::Ordinary(Box::new(conclude(first, attempting)))
 }
 
 /// Ends the wait for a nemesis when it is dropped, even in a panic.
@@ -93,8 +101,7 @@ struct Rounds<'a> {
     tally: Mutex<Tally>,
     /// The round that stands for a campaign without findings.
     last: Mutex<Option<Last>>,
-    /// The triggers that have fired, each with whether it then had an effect.
-    fired: Mutex<BTreeSet<(String, bool)>>,
+    agenda: Agenda,
     /// Held while a round waits for slots, so that each test waits with only one round.
     turn: Mutex<()>,
 }
@@ -102,7 +109,6 @@ struct Rounds<'a> {
 /// What the first round has shown about the test.
 #[derive(Default)]
 struct Expected {
-    triggers: BTreeSet<String>,
     policy: Policy,
     /// Whether the campaign is long enough for a second round.
     has_time: bool,
@@ -122,34 +128,51 @@ impl Rounds<'_> {
         self.harness.limit.saturating_sub(self.since.elapsed())
     }
 
-    fn is_over(&self) -> bool {
+    fn is_stopped(&self) -> bool {
         let has_skipped = self.last.lock().as_ref().is_some_and(|last| last.verdict.is_skip());
-        has_skipped || self.time_left().is_zero() || (self.harness.attempting.is_pointless)()
+        has_skipped || (self.harness.attempting.is_pointless)()
     }
 
-    /// Runs one round after the other. `first` is the seed of the first round.
+    /// Makes one run after the other. `first` is the seed of the first round.
     fn work(&self, first: u64) {
+        let attempting = &self.harness.attempting;
         loop {
             let turn = self.turn.lock();
-            let Some(_slots) = (!self.is_over()).then(self.harness.acquire).flatten().filter(|_| !self.is_over())
-            else {
+            let has_work = !self.is_stopped() && (!self.time_left().is_zero() || self.agenda.wait_for_job());
+            let Some(_slots) = has_work.then(self.harness.acquire).flatten().filter(|_| !self.is_stopped()) else {
                 return;
             };
+            let (_busy, job) = (self.agenda.busy(), self.agenda.take());
             drop(turn);
-            let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
-            let seed = Drawing::Varied.of_round(first, round);
-            let trial = Trial { round_seed: Some(seed), hunt: Some(self.hunt(false)), ..Trial::default() };
-            self.add(Ran::new(&self.harness.attempting, trial, Voice::Quiet), round);
+            if let Some((shrinking, job)) = job {
+                shrinking.run(job, attempting, &drop);
+                self.publish(State::Running);
+            } else if !self.time_left().is_zero() {
+                let round = self.begun.fetch_add(1, Ordering::Relaxed) + 1;
+                let seed = Drawing::Combined.of_round(first, round);
+                let trial = Trial { round_seed: Some(seed), hunt: Some(self.hunt(false)), ..Trial::default() };
+                self.add(Ran::new(attempting, trial, Voice::Quiet), round);
+            }
         }
+    }
+
+    /// Returns for how long a new finding is shrunk. A late one gets some time beyond the end of the campaign.
+    fn shrinking_time(&self) -> Option<Duration> {
+        let wanted = if setting::text("PEER_SHRINK").is_some() { shrink_limit().ok()?? } else { SHRINK };
+        let end = self.harness.limit.saturating_add(SHRINK.min(self.harness.limit / 2));
+        Some(wanted.min(end.saturating_sub(self.since.elapsed())))
     }
 
     /// Counts a round that has ended.
     fn add(&self, mut ran: Ran, round: u32) {
         let attempting = &self.harness.attempting;
         // A round may have so many faults that few operations succeed. That is no defect of the system.
-        let is_inconclusive = round > 1 && ran.cause == Some(Cause::Inconclusive);
+        // Nor is it one that the test's time limit does not suffice for more work than the test has asked for.
+        let is_overlong = matches!(ran.cause, Some(Cause::InTest { verdict: TestVerdict::TimedOut(_), .. }))
+            && ran.trial.plan.get().is_some_and(|plan| plan.is_heavy);
+        let is_inconclusive = round > 1 && (ran.cause == Some(Cause::Inconclusive) || is_overlong);
         if let Some(problem) = ran.outcome.attempt.problem.as_ref().filter(|_| is_inconclusive) {
-            let why = problem.message().lines().next().unwrap_or_default();
+            let why = if is_overlong { OVERLONG } else { problem.message().lines().next().unwrap_or_default() };
             ran.notes.push(Note::Caveat(format!("round {round} of the campaign was inconclusive: {why}")));
         }
         for note in std::mem::take(&mut ran.notes) {
@@ -161,14 +184,20 @@ impl Rounds<'_> {
         if ran.verdict == TestVerdict::Interrupted {
             return self.stand_in(ran);
         }
-        let (injected, log) = (ran.trial.effective(), ran.trial.hunt.as_ref().map(|hunt| &hunt.log));
-        if let Some((guide, log)) = self.guide.as_ref().zip(log) {
-            guide.lock().learn(std::mem::take(&mut log.lock()), &injected);
-        }
-        self.fired.lock().extend(ran.trial.fired());
+        let log = ran.trial.hunt.as_ref().map(|hunt| std::mem::take(&mut *hunt.log.lock()));
+        let injected = ran.trial.effective();
+        let sightings = Sightings::of(log.unwrap_or_default(), &injected);
+        self.guide.iter().for_each(|guide| guide.lock().learn(&sightings, &injected));
+        let effects = Effects { caveats: std::mem::take(&mut ran.caveats), had_overlap: ran.trial.had_overlap() };
+        self.tally.lock().untested.add(effects, round == 1);
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
         let has_failed = ran.cause.is_some() && !is_inconclusive;
-        self.tally.lock().count(Round { faults, operations: ran.trial.operations(), has_failed });
+        self.tally.lock().count(Round {
+            faults,
+            events: sightings.counts(),
+            operations: ran.trial.operations(),
+            has_failed,
+        });
         match &ran.cause {
             Some(_) if is_inconclusive => discard(ran.outcome, attempting),
             Some(_) => self.failed(ran, round),
@@ -189,50 +218,45 @@ impl Rounds<'_> {
     /// Reports a failure if its cause is new. Its bundle is written before the shrinking, which an interrupt may end.
     fn failed(&self, mut ran: Ran, round: u32) {
         let (attempting, seed) = (&self.harness.attempting, ran.trial.seed.get().copied().or(ran.trial.round_seed));
-        let (mut tally, shrinking) = (self.tally.lock(), ran.shrinking());
-        let limit = match shrink_limit() {
-            Ok(None) if setting::text("PEER_SHRINK").is_none() => Some(SHRINK.min(self.harness.limit / 4)),
-            limit => limit.ok().flatten(),
-        };
+        let mut tally = self.tally.lock();
         let found =
             ran.cause.as_ref().and_then(|it| tally.find(it, round, seed.unwrap_or_default(), self.since.elapsed()));
         let Some(index) = found else { return (drop(tally), discard(ran.outcome, attempting)).1 };
-        ran.file.into_iter().for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, false));
-        ran.outcome.attempt.comments.extend(limit.map(|_| format!("the campaign adds `{SHRUNK_FILE}` to the bundle")));
+        ran.file.into_iter().for_each(|file| add_replay(&mut ran.outcome, attempting.test, &ran.trial, file, true));
+        if let Some(shrinking) = self.shrinking_time().and_then(|time| Shrinking::of(&ran, time)) {
+            self.agenda.add(index, shrinking);
+        }
         // The lock keeps the findings in the order of their results.
-        let headline = (self.harness.report)(ran.outcome, ran.verdict, Some(round));
-        attempting.note(Note::Campaign(format!("round {round} of the campaign has a new finding: {headline}")));
-        tally.summary.findings[index].headline = headline;
-        drop(tally);
-        self.publish(State::Running);
-        let Some((shrinking, limit)) = shrinking.zip(limit) else { return };
-        let shrunk = shrinking.run(attempting, limit.min(self.time_left()), &drop);
-        attempting.note(Note::Campaign(format!("the finding of round {round}: {}", shrunk.reported().summary())));
-        self.tally.lock().summary.findings[index].shrunk = Some(shrunk.reported());
+        tally.summary.findings[index].headline = (self.harness.report)(ran.outcome, ran.verdict, Some(round));
     }
 
     fn publish(&self, state: State) -> String {
         let summary = &mut self.tally.lock().summary;
         (summary.state, summary.took) = (state, self.since.elapsed());
+        self.agenda.retain(|index, shrinking| {
+            let finding = &mut summary.findings[index];
+            finding.is_shrinking = state == State::Running && !shrinking.is_over();
+            finding.shrunk = Some(shrinking.result());
+            finding.is_shrinking
+        });
         summary.seed = self.fitness.wait().unwrap_or_default();
         self.harness.publish(summary.clone());
         summary.line()
     }
 
-    /// Returns the triggers of the test that have had no effect so far, unless the test expects that.
-    fn unfired(&self, Expected { triggers, policy, .. }: &Expected) -> Vec<String> {
-        let is_idle = |fault: &&String| !self.fired.lock().contains(&((*fault).clone(), true));
-        triggers.iter().filter(is_idle).filter(|_| !policy.allows(Warning::Fault)).cloned().collect()
+    /// Returns what no round has tested so far, unless the test expects that.
+    fn untested(&self, expected: &Expected) -> Vec<Doubt> {
+        if expected.policy.allows(Warning::Fault) { Vec::new() } else { self.tally.lock().untested.doubts().to_vec() }
     }
 
     /// Returns the warnings about what the whole campaign has not tested.
     fn doubts(&self, expected: &Expected) -> Vec<String> {
-        let doubt = |fault: String| match self.fired.lock().contains(&(fault.clone(), false)) {
-            true => Doubt::FaultIdle(fault),
-            false => Doubt::TriggerNotFired(fault),
-        };
-        let mut lines: Vec<_> = self.unfired(expected).into_iter().map(|it| doubt(it).to_string()).collect();
-        let has_starved = self.time_left().is_zero() && expected.has_time && self.begun.load(Ordering::Relaxed) == 1;
+        let mut lines: Vec<_> =
+            self.untested(expected).iter().map(|it| format!("warning ({}): {it}", Warning::Fault)).collect();
+        let has_starved = self.time_left().is_zero()
+            && self.tally.lock().summary.findings.is_empty()
+            && expected.has_time
+            && self.begun.load(Ordering::Relaxed) == 1;
         if has_starved && !expected.policy.allows(Warning::Fault) {
             lines.push(
                 "the campaign had only one round, because other tests held the node slots; raise PEER_JOBS".into(),

@@ -1,12 +1,10 @@
 //! Adds the histories and the faults of a trial to the outcome of a failure.
 
-use std::time::Duration;
-
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
 use peer_harness::rerun;
 use peer_report::campaign::counted;
-use peer_report::facts::replay::Replay;
+use peer_report::facts::replay::{NEMESIS, Replay};
 use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 
@@ -39,9 +37,12 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     outcome.seed = seed.or(outcome.seed);
     let seed = seed.map(|seed| format!("; PEER_SEED={seed} draws the same schedule")).unwrap_or_default();
     let (injected, planned) = (trial.injected.lock().len(), counted(schedule.steps.len(), "fault"));
-    outcome.attempt.comments.push(format!("the nemesis injected {injected} of {planned}{seed}"));
+    let passes = if injected > schedule.steps.len() { " faults, in several passes" } else { "" };
+    outcome.attempt.comments.push(format!("the nemesis injected {injected}{passes} of {planned}{seed}"));
     attach(outcome, SCHEDULE_FILE, schedule);
-    match trial.played(Duration::MAX)?.0 {
+    match trial.played()? {
+        // A round may leave a fault without an effect, and so a replay needs further passes for it.
+        played if trial.round().is_some() => (attach(outcome, PLAYED_FILE, &played.repeated(1)), Some(PLAYED_FILE)).1,
         played if played.is_adaptive() || schedule.is_adaptive() || trial.hunt.is_some() => {
             (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1
         }
@@ -49,7 +50,7 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     }
 }
 
-pub(super) fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
+fn attach(outcome: &mut AttemptOutcome, file: &str, schedule: &Schedule) {
     outcome.contents.attachments.push((file.to_owned(), schedule.to_string().as_bytes().into()));
 }
 
@@ -63,6 +64,15 @@ pub(super) fn add_replay(
 ) {
     let command = rerun::command_or_executable(&test.path(), rerun::Ignored::of(test));
     let command = trial.seed.get().map(|seed| format!("PEER_SEED={seed} ")).unwrap_or_default() + &command;
+    // No seed draws the learned triggers of a round, or a schedule of the shrinker.
+    let is_rerun = trial.round().is_some() || trial.candidate.is_some();
     // If the nemesis ran in the workload of an exploration that failed, the crash state is what reproduces the failure.
-    outcome.attempt.bundle.replay.get_or_insert(Replay { variable: "PEER_NEMESIS", file, command, can_shrink });
+    outcome.attempt.bundle.replay.get_or_insert(Replay {
+        variable: NEMESIS,
+        file,
+        command,
+        can_shrink,
+        is_rerun,
+        rate: None,
+    });
 }

@@ -1,20 +1,23 @@
 //! Adds up the rounds of a campaign. Everything that it keeps has a limit, because a campaign may run all night.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use peer_report::campaign::{Campaign, Finding, Meeting};
 use peer_report::foreign::log_lines::pattern;
 
 use super::cause::Cause;
+use crate::nemesis::Untested;
 
 /// How many causes get a finding, and thus a bundle.
 const FINDINGS: usize = 20;
 const MEETINGS: usize = 1_000;
+const EVENTS: usize = 1_000;
 const WARNINGS: usize = 50;
 
 pub(super) struct Tally {
     pub(super) summary: Campaign,
+    pub(super) untested: Untested,
     /// The cause of each finding.
     causes: Vec<Cause>,
 }
@@ -23,21 +26,29 @@ pub(super) struct Tally {
 pub(super) struct Round {
     /// The name, the roles and the event of each fault.
     pub(super) faults: Vec<[String; 3]>,
+    /// How often each rare message and each sync has occurred.
+    pub(super) events: BTreeMap<String, usize>,
     pub(super) operations: usize,
     pub(super) has_failed: bool,
 }
 
 impl Tally {
     pub(super) fn new(summary: Campaign) -> Self {
-        Self { summary, causes: Vec::new() }
+        Self { summary, untested: Untested::default(), causes: Vec::new() }
     }
 
-    pub(super) fn count(&mut self, Round { faults, operations, has_failed }: Round) {
+    pub(super) fn count(&mut self, Round { faults, events, operations, has_failed }: Round) {
         let summary = &mut self.summary;
         summary.rounds += 1;
         summary.failed += usize::from(has_failed);
         summary.faults += faults.len();
         summary.operations += operations;
+        for (event, count) in events {
+            if summary.events.len() < EVENTS || summary.events.contains_key(&event) {
+                let seen = summary.events.entry(event).or_default();
+                (seen.count, seen.rounds) = (seen.count + count, seen.rounds + 1);
+            }
+        }
         let mut met = BTreeSet::new();
         for [fault, role, event] in faults {
             let meetings = &mut summary.meetings;
@@ -90,8 +101,13 @@ mod tests {
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
         let (mut tally, kill) = (Tally::new(Campaign::default()), |role: &str| ["kill", role, ""].map(String::from));
-        tally.count(Round { faults: vec![kill("leader"), kill(""), kill("leader")], operations: 5, has_failed: true });
-        tally.count(Round { faults: vec![kill("leader")], operations: 2, has_failed: false });
+        tally.count(Round {
+            faults: vec![kill("leader"), kill(""), kill("leader")],
+            events: [].into(),
+            operations: 5,
+            has_failed: true,
+        });
+        tally.count(Round { faults: vec![kill("leader")], events: [].into(), operations: 2, has_failed: false });
         let Campaign { rounds, failed, faults, operations, meetings, .. } = tally.summary;
         assert_eq!([rounds, failed, faults, operations], [2, 1, 4, 7]);
         assert!(meetings.iter().map(|it| [it.count, it.rounds, it.failed]).eq([[3, 2, 1], [1, 1, 1]]));
@@ -104,6 +120,7 @@ mod tests {
             let name: String = number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
             tally.count(Round {
                 faults: vec![[name.clone(), String::new(), String::new()]],
+                events: [(name.clone(), 1)].into(),
                 operations: 0,
                 has_failed: true,
             });
@@ -112,7 +129,8 @@ mod tests {
             assert_eq!(tally.find(&cause, 1, 7, Duration::ZERO), (number < FINDINGS).then_some(number));
             assert_eq!(tally.find(&cause, 2, 8, Duration::ZERO), None);
         }
-        let Campaign { findings, unlisted, meetings, .. } = tally.summary;
+        let Campaign { findings, unlisted, meetings, events, .. } = tally.summary;
+        assert_eq!(events.len(), EVENTS);
         assert!(findings.iter().all(|finding| (finding.round, finding.count) == (1, 2)));
         assert_eq!([findings.len(), unlisted, meetings.len()], [FINDINGS, 2 * (1_200 - FINDINGS), MEETINGS]);
     }

@@ -17,11 +17,10 @@ pub(crate) fn directory(test: &str) -> Result<PathBuf, String> {
 /// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
 pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, String> {
     let write = || {
-        for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.shrunk.as_ref().zip(it.bundle.as_ref())) {
-            let file = page.with_file_name(SHRUNK_FILE);
+        for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.settled().zip(it.bundle.as_ref())) {
             // The user may have removed the bundle.
-            if !file.exists() && page.exists() {
-                replace(&file, &shrunk.schedule)?;
+            if !page.with_file_name(SHRUNK_FILE).exists() && page.exists() {
+                shrunk.files().iter().try_for_each(|(name, text)| replace(&page.with_file_name(name), text))?;
             }
         }
         replace(&directory.join(JSON), &campaign.json().line())?;
@@ -32,7 +31,7 @@ pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, St
 }
 
 /// A reader finds either the old text or the new one, even if this process is killed.
-fn replace(file: &Path, text: &str) -> io::Result<()> {
+pub(crate) fn replace(file: &Path, text: &str) -> io::Result<()> {
     let new = file.with_extension("new");
     fs::write(&new, text).and_then(|()| fs::rename(new, file))
 }

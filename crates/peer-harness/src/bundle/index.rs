@@ -37,6 +37,8 @@ pub(crate) struct IndexEntry<'a> {
     /// A text that failures with the same cause share. Empty if the cause cannot be compared.
     pub(crate) cause: &'a str,
     pub(crate) page: Option<&'a Path>,
+    /// The page of the test's campaign.
+    pub(crate) campaign: Option<&'a Path>,
 }
 
 pub(crate) fn add(entry: &IndexEntry<'_>) -> io::Result<()> {
@@ -90,15 +92,16 @@ fn journal() -> io::Result<Locked> {
 }
 
 fn row(entry: &IndexEntry<'_>, run: &Path) -> String {
-    let IndexEntry { name, verdict, attempt, is_retry, took, headline, fact, cause, page } = entry;
+    let IndexEntry { name, verdict, attempt, is_retry, took, headline, fact, cause, page, campaign } = entry;
     let (fact, cause) = (escaped(fact), escaped(cause));
     let (name, executable, headline) = (escaped(name), escaped(&run::executable()), escaped(headline));
     // The path needs no escaping: bundle directory names contain no characters that are special in a URL.
-    let link = page.and_then(|page| page.strip_prefix(run).ok()).map(|page| format!(" href=\"{}\"", page.display()));
-    let (link, took) = (link.unwrap_or_default(), took.as_secs_f64());
+    let link = |page: &Option<&Path>| Some(format!(" href=\"{}\"", (*page)?.strip_prefix(run).ok()?.display()));
+    let campaign = link(campaign).map(|link| format!(" <a{link}>campaign summary</a>")).unwrap_or_default();
+    let (link, took) = (link(page).unwrap_or_default(), took.as_secs_f64());
     let ended = humantime::format_rfc3339_millis(SystemTime::now());
     format!(
         "<tr data-verdict=\"{verdict}\" data-retry=\"{is_retry}\" data-ended=\"{ended}\" data-cause=\"{cause}\"><td>{verdict}\
-        <td><a{link}>{name}</a> <small>{attempt}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} s\n"
+        <td><a{link}>{name}</a> <small>{attempt}{campaign}</small><pre>{headline}</pre><pre>{fact}</pre><td>{executable}<td>{took:.3} s\n"
     )
 }

@@ -65,7 +65,8 @@ impl AttemptOutcome {
         self.seed = scope.network().seed();
         if let Some(scope::Replayable { variable, file, seed }) = scope.replayable() {
             let command = rerun::command_or_executable(scope.name(), rerun::Ignored::of_plain_test());
-            self.attempt.bundle.replay = Some(Replay { variable, file, command, can_shrink: false });
+            self.attempt.bundle.replay =
+                Some(Replay { variable, file, command, can_shrink: false, is_rerun: false, rate: None });
             self.seed = Some(seed);
         }
         #[cfg(feature = "harness")]

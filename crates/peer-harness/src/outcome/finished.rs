@@ -1,5 +1,7 @@
 //! Turns the attempts of a test or a hook into its report.
 
+use std::path::Path;
+
 use peer_base::diag::location::Location;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::problem::Problem;
@@ -53,8 +55,12 @@ impl Finished {
 
     /// Adds the command that reruns a failed test. That may ask cargo, so the reporter does it, while the run goes on.
     pub(crate) fn add_rerun(&mut self) {
-        self.report.rerun =
-            self.rerun.take().and_then(|(ignored, seed)| rerun::with_variables(&self.report.name, ignored, seed));
+        self.report.rerun = self.rerun_with(None);
+    }
+
+    /// Returns the command that reruns the test, perhaps with the schedule in this file.
+    pub(crate) fn rerun_with(&self, schedule: Option<&Path>) -> Option<String> {
+        self.rerun.and_then(|(ignored, seed)| rerun::with_variables(&self.report.name, ignored, seed, schedule))
     }
 
     pub(crate) fn in_round(self, round: u32, rounds: u32) -> Self {

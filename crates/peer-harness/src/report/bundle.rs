@@ -2,10 +2,11 @@
 //! the run.
 
 use std::collections::HashMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use peer_base::util::{setting, truncate};
 use peer_report::bundle_texts::{self, Run};
+use peer_report::campaign::{REGRESSION_FILE, SHRUNK_FILE};
 use peer_report::facts::files::Core;
 use peer_report::json::result_json;
 use peer_report::problem::Problem;
@@ -105,22 +106,53 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
 }
 
 /// Writes the bundle of the last attempt, and adds its page to the report.
-pub(super) fn write(Finished { report, contents, .. }: &mut Finished, is_retried: bool) -> Result<(), String> {
+pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), String> {
+    let report = &mut finished.report;
     let sources = sources::excerpts(&report.locations());
     let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
     for Core { node, command, .. } in &facts.cores {
         facts.comments.extend(command.iter().map(|command| format!("core file of `{node}`: {command}")));
     }
     let directory = Bundle::directory(&report.name, is_retried.then_some(report.attempt))?;
-    facts.comments.extend(facts.replay.iter().map(|replay| replay.text(&directory)));
     facts.sources = sources;
-    let run = Run { executable: bundle::executable(), is_retried, nextest_attempt: nextest_attempt().map(|it| it.0) };
-    let texts = bundle_texts::of(report, &run);
+    let texts = texts(finished, &directory, is_retried);
+    let Finished { report, contents, .. } = finished;
     let page =
         Bundle { texts, attachments: &contents.attachments, files: contents.files.as_ref() }.write(&directory)?;
     let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
     facts.page = Some(page);
     (1..).zip(&facts.cores).try_for_each(|(number, core)| cores::copy(core, &directory, number))
+}
+
+/// Writes the texts of a finding's bundle again, after its schedule was shrunk.
+pub(super) fn revise(finished: &mut Finished) -> Result<(), String> {
+    let Some(Attempt { bundle: facts, .. }) = finished.report.attempts.last_mut() else { return Ok(()) };
+    // The user may have removed the bundle. The texts in a bundle do not name its page.
+    let Some(page) = facts.page.take_if(|page| page.exists()) else { return Ok(()) };
+    facts.attachments.extend([SHRUNK_FILE, REGRESSION_FILE].map(String::from));
+    let texts = texts(finished, &page.with_file_name(""), false);
+    finished.report.attempts.last_mut().into_iter().for_each(|last| last.bundle.page = Some(page.clone()));
+    let written = texts.iter().try_for_each(|(file, text)| bundle::campaign::replace(&page.with_file_name(file), text));
+    written.map_err(|error| format!("cannot update the bundle of `{}`: {error}", page.display()))
+}
+
+/// Adds the command that replays a file in `directory` to the report, and returns the texts of the bundle.
+fn texts(finished: &mut Finished, directory: &Path, is_retried: bool) -> Vec<(String, String)> {
+    let replay = finished.report.attempts.last().and_then(|last| last.bundle.replay.clone());
+    let rerun =
+        replay.as_ref().filter(|it| it.is_rerun).and_then(|it| finished.rerun_with(Some(&directory.join(it.file))));
+    let report = &mut finished.report;
+    if let Some((replay, Attempt { bundle: facts, .. })) = replay.zip(report.attempts.last_mut()) {
+        if replay.file == SHRUNK_FILE {
+            facts.comments.push(format!("`{REGRESSION_FILE}` in the bundle has the lines for a regression test"));
+        }
+        match rerun {
+            Some(_) => (report.rerun, facts.rerun_note) = (rerun, replay.note()),
+            None => facts.comments.push(replay.text(directory)),
+        }
+    }
+    let run = Run { executable: bundle::executable(), is_retried, nextest_attempt: nextest_attempt().map(|it| it.0) };
+    bundle_texts::of(report, &run)
 }
 
 /// Adds the result to the run's index and to the GitHub job summary. Returns a message for each write error.
@@ -145,6 +177,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
         fact: &Palette::Plain.sanitize(fact.as_deref().unwrap_or_default()),
         cause: &Palette::Plain.sanitize(truncate::start(cause.as_deref().unwrap_or_default(), HEADLINE)),
         page: result.last.bundle.page.as_deref(),
+        campaign: result.last.bundle.campaign.as_deref(),
     };
     // Report a failure to update the index only if the attempt has a bundle, which the index should link to. For an
     // attempt without a bundle, the missing row only makes the totals in the index incomplete.

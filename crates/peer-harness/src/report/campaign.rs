@@ -1,29 +1,39 @@
 //! Prints the progress of campaigns, and keeps their files up to date. The files are replaced after each round, so even a
 //! killed campaign leaves its summary.
+//!
+//! A finding gets its bundle at once. Its report waits here until the schedule is shrunk, so that it can name a command
+//! that was measured.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use peer_report::campaign::{Campaign, State};
+use peer_report::campaign::{Campaign, Finding, Shrunk, State};
 use peer_report::report::{OF_CAMPAIGN, Report};
 
 #[cfg(feature = "harness")]
 use crate::bundle;
 use crate::event::Note;
+use crate::outcome::Finished;
 
 /// The least time between two progress lines. A long campaign prints about [`LINES`] of them.
 const INTERVAL: Duration = Duration::from_secs(10);
 const LINES: u32 = 100;
 
-/// The running campaigns, by the names of their tests.
 #[derive(Default)]
-pub(super) struct Campaigns(HashMap<String, Shown>);
+pub(super) struct Campaigns {
+    /// By the names of their tests.
+    all: HashMap<String, Shown>,
+    is_stopped: bool,
+}
 
 #[derive(Default)]
 struct Shown {
-    /// The page of each finding's bundle.
-    bundles: Vec<Option<PathBuf>>,
+    /// The latest summary, and when it came.
+    last: Campaign,
+    updated: Option<Instant>,
+    /// For each finding, the page of its bundle, and its result until that is printed.
+    findings: Vec<(Option<PathBuf>, Option<Box<Finished>>)>,
     /// The time of the campaign at its last progress line.
     printed: Duration,
     /// The directory of the summary, or why it cannot be written.
@@ -32,29 +42,114 @@ struct Shown {
 }
 
 impl Campaigns {
-    /// Notes the bundle of a result, if that is a finding.
-    pub(super) fn finished(&mut self, report: &Report) {
-        if report.rounds == OF_CAMPAIGN {
-            let page = report.attempts.last().and_then(|last| last.bundle.page.clone());
-            self.0.entry(report.name.clone()).or_default().bundles.push(page);
+    /// Adds the page of its test's campaign to a result.
+    pub(super) fn link(&self, report: &mut Report) {
+        if let Some((shown, last)) = self.all.get(&report.name).zip(report.attempts.last_mut()) {
+            last.bundle.campaign = shown.last.page.clone();
         }
     }
 
-    /// Adds the paths of its files to the summary, and writes them. Returns a line if one is due.
-    pub(super) fn update(&mut self, campaign: &mut Campaign) -> Option<Note> {
-        let shown = self.0.entry(campaign.test.clone()).or_default();
-        campaign.findings.iter_mut().zip(&shown.bundles).for_each(|(finding, page)| finding.bundle = page.clone());
-        let page = shown.write(campaign).map(|page| format!("; {page}")).unwrap_or_default();
-        if campaign.state != State::Running {
-            self.0.remove(&campaign.test);
-            return Some(Note::Campaign(campaign.line() + &page));
+    /// Keeps the result of a finding until [`release`](Self::release). Returns any other result.
+    pub(super) fn hold(&mut self, finished: Box<Finished>) -> Option<Box<Finished>> {
+        if finished.report.rounds != OF_CAMPAIGN {
+            return Some(finished);
         }
-        let is_due = campaign.took >= shown.printed + INTERVAL.max(campaign.limit / LINES);
-        is_due.then(|| (shown.printed = campaign.took, Note::Campaign(campaign.line())).1)
+        let page = finished.report.attempts.last().and_then(|last| last.bundle.page.clone());
+        self.all.entry(finished.report.name.clone()).or_default().findings.push((page, Some(finished)));
+        None
+    }
+
+    /// Returns the results of the findings that are no longer being shrunk.
+    pub(super) fn release(&mut self) -> Vec<Finished> {
+        let mut results = Vec::new();
+        for Shown { last, findings, .. } in self.all.values_mut() {
+            let is_due = |index: usize| self.is_stopped || last.findings.get(index).is_some_and(|it| !it.is_shrinking);
+            results.extend((0..).zip(findings).filter_map(|(index, it)| Some(*it.1.take_if(|_| is_due(index))?)));
+        }
+        results
+    }
+
+    /// Adds the paths of its files to the summary, and writes them. Returns the lines that are due.
+    pub(super) fn update(&mut self, campaign: &mut Campaign) -> Vec<Note> {
+        if self.is_stopped {
+            campaign.state = State::Stopped;
+            campaign.findings.iter_mut().for_each(|finding| finding.is_shrinking = false);
+        }
+        self.all.entry(campaign.test.clone()).or_default().update(campaign).into_iter().map(Note::Campaign).collect()
+    }
+
+    /// Ends the running campaigns as they are, because the process may end before their rounds do. Returns their last
+    /// lines, each with the name of its test.
+    pub(super) fn stop(&mut self) -> Vec<(String, Note)> {
+        self.is_stopped = true;
+        let running = self.all.values().filter(|shown| shown.last.state == State::Running);
+        let now = |it: &Shown| Some(Campaign { took: it.last.took + it.updated?.elapsed(), ..it.last.clone() });
+        let mut notes = Vec::new();
+        for mut campaign in Vec::from_iter(running.filter_map(now)) {
+            notes.extend(self.update(&mut campaign).into_iter().map(|note| (campaign.test.clone(), note)));
+        }
+        notes
     }
 }
 
+/// Names the cause of a finding, and its bundle.
+fn described(Finding { headline, bundle, .. }: &Finding) -> String {
+    bundle.iter().fold(headline.clone(), |text, page| format!("{text}; its bundle: {}", page.display()))
+}
+
+/// Adds the shrunk schedule to a result and its bundle. Returns the command that reruns it, or else a problem.
+fn add_shrunk(result: &mut Finished, shrunk: &Shrunk) -> Option<String> {
+    result.report.attempts.last_mut()?.add_shrunk(shrunk);
+    #[cfg(feature = "harness")]
+    if let Err(problem) = super::bundle::revise(result) {
+        return Some(problem);
+    }
+    result.report.attempts.last()?.bundle.rerun_note.as_ref()?;
+    Some(format!("rerun: {}", result.report.rerun.as_ref()?))
+}
+
 impl Shown {
+    fn update(&mut self, campaign: &mut Campaign) -> Vec<String> {
+        let mut lines = self.update_findings(&mut campaign.findings);
+        let page = self.write(campaign).map(|page| format!("; {page}")).unwrap_or_default();
+        match campaign.state {
+            _ if self.last.state != State::Running => {}
+            State::Running if campaign.took < self.printed + INTERVAL.max(campaign.limit / LINES) => {}
+            State::Running => {
+                self.printed = campaign.took;
+                lines.push(campaign.line());
+            }
+            state => {
+                lines.push(campaign.line() + &page);
+                lines.extend((campaign.faults > 0).then(|| campaign.coverage()));
+                let findings = campaign.findings.iter().filter(|_| state == State::Stopped);
+                lines.extend(findings.map(|it| format!("the finding of round {}: {}", it.round, described(it))));
+            }
+        }
+        (self.last, self.updated) = (campaign.clone(), Some(Instant::now()));
+        lines
+    }
+
+    /// Returns the lines about the findings that are new, or have just been shrunk.
+    fn update_findings(&mut self, findings: &mut [Finding]) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (index, (finding, (page, result))) in findings.iter_mut().zip(&mut self.findings).enumerate() {
+            let (before, round) = (self.last.findings.get(index), finding.round);
+            finding.bundle = page.clone();
+            if before.is_none() {
+                lines.push(format!("round {round} of the campaign has a new finding: {}", described(finding)));
+            }
+            if let Some(before) = before.filter(|before| !before.is_shrinking) {
+                // After an interrupt, the bundle already has the best schedule of that moment.
+                finding.shrunk = before.shrunk.clone();
+            } else if let Some(shrunk) = finding.settled() {
+                lines.push(format!("the finding of round {round}: {}", shrunk.summary()));
+                lines.extend(result.as_mut().and_then(|result| add_shrunk(result, shrunk)));
+            }
+        }
+        lines
+    }
+
     /// Returns where the summary is, or why it could not be written.
     #[cfg(feature = "harness")]
     fn write(&mut self, campaign: &mut Campaign) -> Option<String> {

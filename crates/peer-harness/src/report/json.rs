@@ -1,6 +1,5 @@
 //! `--format json`: one line for each event. `docs/src/formats.md` documents the fields.
 
-use peer_report::campaign::State;
 use peer_report::json::object::Object;
 use peer_report::json::result_json::{self, some};
 
@@ -31,7 +30,7 @@ pub(super) fn print(message: &Message<'_>, terminal: &mut Terminal) {
             .with("name", &**name)
             .with("text", line.as_str())
             .with_some("label", label.as_deref()),
-        Message::Event(Event::Campaign(campaign)) if campaign.state != State::Running => campaign.json(),
+        Message::Event(Event::Campaign(campaign)) => campaign.json(),
         Message::Event(Event::RunFinished(summary)) => run_finished(summary),
         Message::Event(_) | Message::Exit(_) => return,
         Message::Running { running, time, activity } => Object::event(kind(running.kind), "running")

@@ -9,6 +9,7 @@ use std::io::{self, IsTerminal};
 
 use peer_base::util::timeouts::debugged;
 use peer_base::util::{sanitize, setting};
+use peer_report::campaign::State;
 use peer_report::render::palette::Palette;
 use peer_report::render::result::round;
 use peer_report::verdict::ShouldPanic;
@@ -96,19 +97,31 @@ impl Libtest {
             Event::UnitWaiting { name, kind, wait } => {
                 plain::print(&format!("[peer] {} {name} {wait}", notes::kind(kind)))
             }
-            Event::Interrupted => self.destination = Destination::Uncaptured,
+            Event::Interrupted => {
+                self.destination = Destination::Uncaptured;
+                self.campaigns.stop().iter().for_each(|(name, note)| uncaptured::print_note(name, note));
+                self.campaigns.release().iter().for_each(|finished| self.finished(finished));
+            }
             #[cfg(feature = "harness")]
             Event::Retried(finished) => self.bundles.retried(*finished),
             #[cfg(feature = "harness")]
             Event::FailedAside(finished) => {
                 uncaptured::print_note(&finished.report.name.clone(), &super::bundle::aside(*finished))
             }
-            Event::Campaign(mut campaign) => self
-                .campaigns
-                .update(&mut campaign)
-                .iter()
-                .for_each(|note| uncaptured::print_note(&campaign.test, note)),
-            Event::UnitFinished { mut finished, .. } => self.finished(&mut finished),
+            Event::Campaign(mut campaign) => {
+                self.campaigns.update(&mut campaign).iter().for_each(|it| uncaptured::print_note(&campaign.test, it));
+                // Libtest shows a captured report only at the end, and an interrupt would lose it.
+                if campaign.state != State::Running {
+                    self.campaigns.release().iter().for_each(|finished| self.finished(finished));
+                }
+            }
+            Event::UnitFinished { mut finished, .. } => {
+                finished.add_rerun();
+                self.campaigns.link(&mut finished.report);
+                #[cfg(feature = "harness")]
+                self.bundles.record(&mut finished);
+                self.campaigns.hold(finished).iter().for_each(|finished| self.finished(finished));
+            }
             Event::RunFinished(_) if self.under_nextest => {
                 // Print the `Error:` line last, because nextest treats everything after it as part of the failure
                 // reason.
@@ -120,12 +133,8 @@ impl Libtest {
         }
     }
 
-    fn finished(&mut self, finished: &mut Finished) {
-        finished.add_rerun();
-        #[cfg(feature = "harness")]
-        self.bundles.record(finished);
+    fn finished(&mut self, finished: &Finished) {
         let report = &finished.report;
-        self.campaigns.finished(report);
         let fails = report.verdict.fails();
         if let Some(last) = report.attempts.last().filter(|_| !fails) {
             last.output

@@ -2,6 +2,7 @@
 
 use std::thread::{self, JoinHandle};
 
+use peer_report::campaign::State;
 use peer_report::render::result::Rendered;
 
 use super::bundle::{self, Bundles};
@@ -143,18 +144,29 @@ impl Reporter {
                 self.event(Event::Noted { name: finished.report.name.clone(), note: bundle::aside(*finished) })
             }
             Event::Campaign(mut campaign) => {
-                if let Some(note) = self.campaigns.update(&mut campaign) {
+                let has_ended = campaign.state != State::Running;
+                for note in self.campaigns.update(&mut campaign) {
                     self.event(Event::Noted { name: campaign.test.clone(), note });
                 }
-                self.send(&Message::Event(&Event::Campaign(campaign)));
+                self.send_findings();
+                if has_ended {
+                    self.send(&Message::Event(&Event::Campaign(campaign)));
+                }
+            }
+            Event::Interrupted => {
+                self.send(&Message::Event(&event));
+                self.stop_campaigns();
             }
             Event::UnitFinished { mut finished, done } => {
                 finished.add_rerun();
+                self.campaigns.link(&mut finished.report);
                 self.bundles.record(&mut finished);
-                self.campaigns.finished(&finished.report);
-                self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
+                if let Some(finished) = self.campaigns.hold(finished) {
+                    self.send(&Message::Result { result: &Rendered::of(&finished.report), done });
+                }
             }
             Event::ProcessExits { running, printed } => {
+                self.stop_campaigns();
                 let missing = self.progress.tests.saturating_sub(self.progress.done);
                 let of = self.progress.tests;
                 self.send(&Message::Exit(&format!(
@@ -165,6 +177,17 @@ impl Reporter {
                 let _ = printed.send(());
             }
             event => self.send(&Message::Event(&event)),
+        }
+    }
+
+    fn stop_campaigns(&mut self) {
+        self.campaigns.stop().into_iter().for_each(|(name, note)| self.event(Event::Noted { name, note }));
+        self.send_findings();
+    }
+
+    fn send_findings(&mut self) {
+        for finished in self.campaigns.release() {
+            self.send(&Message::Result { result: &Rendered::of(&finished.report), done: self.progress.done });
         }
     }
 

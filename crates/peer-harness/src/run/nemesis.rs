@@ -31,6 +31,8 @@ pub struct Trials {
 pub struct Attempting<'a> {
     pub test: &'static Test,
     pub sink: &'a EventSink,
+    /// The time limit of each run.
+    pub timetrap: Duration,
     /// Whether further runs of the test would be wasted.
     pub is_pointless: &'a (dyn Fn() -> bool + Sync),
     /// Announces the attempt with this scope.

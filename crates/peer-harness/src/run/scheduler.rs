@@ -343,7 +343,8 @@ impl Scheduler<'_> {
             let (overall_round, mut of_campaign) = (before.saturating_add(own_round), None);
             let Tried { verdict, mut attempts, last } = retry::run(test, is_pointless, retried, |number| {
                 let announce = &|scope: &Scope| self.results.started(&name, UnitKind::Test, scope, number);
-                let attempting = Attempting { test, sink: self.sink, is_pointless: &is_pointless, announce, run: &run };
+                let (sink, timetrap) = (self.sink, around.limit);
+                let attempting = Attempting { test, sink, timetrap, is_pointless: &is_pointless, announce, run: &run };
                 // A retry gets the campaign if the attempts before it have failed without reaching their nemesis.
                 match (overall_round == 1)
                     .then(|| self.campaign(attempting, &context.limiter, (&permit, is_sequence)))

@@ -66,6 +66,7 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted], run: &Run, reports:
         .with_some("first_cause", result.diagnosis.cause.as_ref().map(|cause| first_cause(cause, last)))
         .with_some("location", last.problem.as_ref().and_then(Problem::location).map(Location::to_string))
         .with_some("rerun", details.rerun)
+        .with_some("rerun_note", facts.rerun_note.as_deref())
         .with("comments", details.comments.iter().map(|comment| plain(comment)).collect::<Vec<_>>())
         .with("barriers", &*details.barriers)
         .with_all("earlier", result.earlier.iter().map(earlier))

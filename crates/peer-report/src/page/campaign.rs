@@ -1,7 +1,7 @@
-//! The page of a campaign: its findings, its warnings, and which faults met which roles and events.
+//! The page of a campaign: its findings, its warnings, which faults met which roles and events, and the rare events.
 
 use super::html::{FILE, STYLE, escaped};
-use crate::campaign::{Campaign, Finding, Meeting, SHRUNK_FILE, State, clock, counted};
+use crate::campaign::{Campaign, Finding, Meeting, REGRESSION_FILE, SHRUNK_FILE, Seen, State, clock, counted};
 
 pub fn of_campaign(campaign: &Campaign) -> String {
     let (took, limit) = (clock(campaign.took), clock(campaign.limit));
@@ -13,6 +13,8 @@ pub fn of_campaign(campaign: &Campaign) -> String {
         .map(|(text, count)| format!("<pre class=\"warning\">{count} × {}</pre>\n", escaped(text)));
     let mut meetings: Vec<_> = campaign.meetings.iter().collect();
     meetings.sort_by_key(|it| (&it.event, &it.fault, &it.role));
+    let mut events: Vec<_> = campaign.events.iter().collect();
+    events.sort_by_key(|(_, seen)| seen.count);
     format!(
         include_str!("campaign.html"),
         test = escaped(&campaign.test),
@@ -28,6 +30,7 @@ pub fn of_campaign(campaign: &Campaign) -> String {
         seed = campaign.seed,
         findings = section("Findings", campaign.findings.iter().map(finding).chain(unlisted).collect()),
         warnings = section("Warnings", warnings.collect()),
+        events = events.into_iter().map(event).collect::<String>(),
         meetings = meetings.into_iter().map(meeting).collect::<String>(),
     )
 }
@@ -36,17 +39,18 @@ fn section(heading: &str, body: String) -> String {
     if body.is_empty() { body } else { format!("<h2>{heading}</h2>\n{body}") }
 }
 
-fn finding(finding @ Finding { headline, count, round, after, shrunk, .. }: &Finding) -> String {
+fn finding(finding @ Finding { headline, count, round, after, is_shrinking, .. }: &Finding) -> String {
     // The path needs no escaping: the names of bundles contain no characters that are special in a URL.
     let link =
         |file, text| finding.directory().map(|it| format!("<a href=\"{it}/{file}\">{text}</a>")).unwrap_or_default();
-    let shrunk = shrunk.as_ref().map_or_else(
-        || "<p class=\"dim\">not shrunk".to_owned(),
+    let shrunk = finding.settled().map_or_else(
+        || format!("<p class=\"dim\">not shrunk{}", if *is_shrinking { " yet" } else { "" }),
         |it| {
             format!(
-                "<p class=\"row\"><span>{}</span>{}<pre>{}</pre>",
+                "<p class=\"row\"><span>{}</span>{}{}<pre>{}</pre>",
                 it.summary(),
                 link(SHRUNK_FILE, SHRUNK_FILE),
+                link(REGRESSION_FILE, REGRESSION_FILE),
                 escaped(&it.schedule)
             )
         },
@@ -67,6 +71,10 @@ fn meeting(Meeting { fault, role, event, count, rounds, failed }: &Meeting) -> S
     format!("<tr><td>{fault}<td>{role}<td><code>{event}</code><td>{count}<td>{rounds}<td class=\"{class}\">{failed}\n")
 }
 
+fn event((event, Seen { count, rounds }): (&String, &Seen)) -> String {
+    format!("<tr><td><code>{}</code><td>{count}<td>{rounds}\n", escaped(event))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -85,10 +93,11 @@ mod tests {
                 ..Finding::default()
             }],
             meetings: vec![Meeting { fault: text(), role: text(), event: text(), ..Meeting::default() }],
+            events: [(text(), Seen::default())].into(),
             warnings: vec![(text(), 1)],
             ..Campaign::default()
         });
-        assert_eq!((page.matches("<script>").count(), page.matches("&lt;script>").count()), (0, 8));
+        assert_eq!((page.matches("<script>").count(), page.matches("&lt;script>").count()), (0, 9));
         assert!(page.contains("href=\"../a-2/index.html\"") && page.contains("href=\"../a-2/shrunk.txt\""));
     }
 }

@@ -89,6 +89,7 @@ function showCause() {
   withSources(find("#cause"), data.cause);
   find("#rerun").hidden = !data.rerun;
   find("#rerun code").textContent = data.rerun ?? "";
+  find("#rerun span").textContent = data.rerun_note ?? "";
   withSources(find("#comments"), [...data.barriers.map(at => `at barrier ${at}`), ...data.comments].join("\n"));
   data.earlier.forEach(({ bundle, headline }, at) => {
     const row = add(find("#earlier"), "pre"), title = `attempt ${at + 1}`;

@@ -60,7 +60,8 @@ impl<'a> Details<'a> {
     }
 
     pub fn text(&self, palette: Palette) -> String {
-        let rerun = self.rerun.map(|command| format!("rerun: {command}\n"));
+        let note = self.attempt.bundle.rerun_note.as_ref().map(|note| format!("  {note}\n")).unwrap_or_default();
+        let rerun = self.rerun.map(|command| format!("rerun: {command}\n{note}"));
         let last: String = self.paths().filter(|_| self.is_brief).chain(rerun).collect();
         self.facts(palette) + &self.timeline(palette) + if last.is_empty() { "" } else { "\n" } + &last
     }
