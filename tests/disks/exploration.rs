@@ -478,6 +478,6 @@ async fn leaks_and_injects_in_vain() -> peer::Result {
 async fn the_caveats_and_leaks_of_a_check_are_printed() {
     let text = run(&mut driven!("leaks_and_injects_in_vain")).passed().text();
     says(&text, &["in a check of the exploration"]);
-    assert_ne!(lines_like(&text, Doubt::NoSync(ANY.into())), 0, "{text}");
+    assert_ne!(lines_like(&text, Doubt::NoSync { node: ANY.into(), fault: ANY.into() }), 0, "{text}");
     says(&text, &[wording::LEAKED]);
 }

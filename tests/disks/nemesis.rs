@@ -167,8 +167,7 @@ async fn a_held_sync_goes_on_after_a_fault_that_its_node_survives(nodes: Nodes) 
         tokio::task::yield_now().await;
         Ok(nodes[0].call(sync_a_file, ()).timeout(DEADLINE).await?)
     };
-    let schedule =
-        "peer schedule 6\npause it for 1ms when syncing data\npause it for 1ms when synced data\nwait 1h\nend";
+    let schedule = "peer schedule 6\ndelay_syncs 1ms it for 1h when syncing data\nwait 1h\nend";
     Nemesis::new(&nodes).schedule(schedule).run(Duration::ZERO, workload).await
 }
 

@@ -125,7 +125,7 @@ impl Warning {
             }
             FaultNotRun(_) | FaultIdle(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
             RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
-            NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
+            NoSync { .. } | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
             ClockNotRead(_) | ClockMissed { .. } | ClockNotFollowed { .. } => Self::Fault,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,

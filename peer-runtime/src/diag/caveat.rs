@@ -49,7 +49,7 @@ pub enum Doubt {
     /// The network lost this many frames through overload, not through an injected fault.
     Overload { frames: u64, are_buffers_full: bool },
     /// This disk fault did not affect any sync call.
-    NoSync(String),
+    NoSync { node: String, fault: String },
     /// This disk fault did not make any write fail.
     NoWrite(String),
     /// No process read a wrong time during this clock fault.
@@ -185,7 +185,7 @@ impl fmt::Display for Doubt {
                     frames: {frames}{limit}"
                 )
             }
-            Self::NoSync(fault) => write!(f, "the fault `{fault}` met no sync"),
+            Self::NoSync { node, fault } => write!(f, "the fault `{node}: {fault}` met no sync"),
             Self::NoWrite(fault) => write!(f, "the fault `{fault}` met no write"),
             Self::ClockNotRead(fault) => {
                 write!(f, "the fault `{fault}` had no effect, because no process read a wrong time from the wall clock")

@@ -82,7 +82,7 @@ impl Reporter {
         self.sync = fault.zip(text.as_deref().map(|text| self.begin(text)));
         // If this fault is already active, do not raise a second caveat for it.
         if fault != before {
-            self.no_sync = text.map(|text| self.raise(Doubt::NoSync(format!("{}: {text}", self.peer))));
+            self.no_sync = text.map(|fault| self.raise(Doubt::NoSync { node: self.peer.clone(), fault }));
         }
     }
 

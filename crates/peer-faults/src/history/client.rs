@@ -153,15 +153,16 @@ impl<C: Checker> Client<C> {
     /// Returns the result of `request`, or else for how long it has waited.
     async fn reply<T>(&self, request: impl Future<Output = T>) -> Result<T, Duration> {
         let (mut request, timeout) = (pin!(request), self.0.timeout);
-        let (mut waited, mut patience) = (timeout, None);
+        let (mut waited, mut patience) = (Duration::ZERO, None);
         loop {
-            if let Some(reply) = io_thread::within(Deadline::of_user(timeout), &mut request).await {
+            // A patient client asks again after each time-out, because its schedule may have ended.
+            let time = patience.as_ref().map_or(timeout, |(left, _)| timeout.min(*left));
+            if let Some(reply) = io_thread::within(Deadline::of_user(time), &mut request).await {
                 return Ok(reply);
             }
             drop(patience);
-            let longer = waited.saturating_add(timeout);
-            patience = Some(self.0.log.lock().patience_for(longer).filter(|_| longer > waited).ok_or(waited)?);
-            waited = longer;
+            waited += time;
+            patience = Some(self.0.log.lock().patience_after(waited).ok_or(waited)?);
         }
     }
 

@@ -131,10 +131,12 @@ impl<C: Checker> OperationLog<C> {
         self.choices.random(client, count, || self.owner.as_ref().map_or(0, |owner| (owner.seed)()))
     }
 
-    /// Allows a request to take `time` in all, although that exceeds its time-out. It must hold the result meanwhile.
-    pub(super) fn patience_for(&self, time: Duration) -> Option<Arc<()>> {
-        let has_room = Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2;
-        (has_room && time <= self.manner.patience?).then(|| Arc::clone(&self.patient))
+    /// Returns for how much longer a request may wait, although it has exceeded its time-out. It must hold the `Arc`
+    /// meanwhile.
+    pub(super) fn patience_after(&self, waited: Duration) -> Option<(Duration, Arc<()>)> {
+        let (limit, has_room) =
+            (self.manner.patience?, Arc::strong_count(&self.patient) <= *self.workload.upgrade()? / 2);
+        (has_room && !waited.is_zero() && waited < limit).then(|| (limit - waited, Arc::clone(&self.patient)))
     }
 
     pub(super) fn is_unchecked(&self) -> bool {

@@ -25,6 +25,7 @@ use super::menu::Menu;
 use super::player::Player;
 use super::recovery::{PROGRESS, Recovery};
 use super::roles::{Finder, Roles};
+use super::schedule::Action;
 use super::trial::{Plan, Trial, fresh_seed};
 use super::variation::{self, Extras};
 use super::{defaults, file, settings};
@@ -90,14 +91,15 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// With `PEER_SHRINK`, a test that fails runs again with fewer faults. Each run has fresh nodes and its own time limit,
 /// and prints a line. The nodes of a group are not replaced.
 ///
-/// 1. The search tries the empty schedule, since some bugs need no fault.
-/// 2. It tries the last faults before the wrong reply, and then leaves out ever smaller parts, down to single faults.
-///    The remaining faults keep their overlaps.
-/// 3. It runs the result up to ten times, and reports how often it failed.
+/// 1. The search drops the faults after the wrong reply.
+/// 2. For up to half of its time, it tries parts of the others, which keep their overlaps. It begins with the last ones, and
+///    ends with the empty schedule. Each part has three tries, which play it once, three times and six times.
+/// 3. It runs the result ten times, and reports how often it failed. After a run that passes, it plays the faults more often,
+///    and counts anew. They take no more than about 90 s, or half of the `timetrap`. Damage to files is not repeated.
 ///
-/// Each candidate has three tries, and must fail with the same *first cause*: the same source location or exit status of
-/// a node; or else an invalid history; or else the same line of the test with the same verdict. The bundle is that of the
-/// first failure, with the result as `shrunk.txt`.
+/// A run must fail with the same *first cause*: the same source location or exit status of a node; or else an invalid
+/// history; or else the same line of the test with the same verdict. The bundle is that of the first failure, with the
+/// result as `shrunk.txt`, and as a call of [`schedule`](Self::schedule) in `regression.txt`.
 ///
 /// # Campaigns
 ///
@@ -107,19 +109,25 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// - It leaves some out, and lists others twice.
 /// - It uses a part of each range of time that the test has set. Where the test has set none, a fault lasts up to 4 s, and
 ///   gaps may be close to zero.
-/// - It may add a lane, and [triggers](Fault::when) on rare log messages that have followed faults in earlier rounds.
-///   `PEER_GUIDE=off` turns these learned triggers off, so that a seed alone decides all rounds.
-/// - It adds no lane and no trigger beside a custom fault, and none that damages files. It adds kills or power losses only
-///   if the test's own faults include such a fault on all nodes.
+/// - It may add a lane, and [triggers](Fault::when) on the rare log messages and the syncs of earlier rounds. These have
+///   kills or power losses only if the test's own faults include such a fault on all nodes. `PEER_GUIDE=off` turns the
+///   learned triggers off, so that a seed alone decides all rounds.
+/// - It may add to each fault a second one on its node, or else three quick crashes of that node just after it. It adds no
+///   such crashes if the test has set its gaps.
+/// - It adds nothing beside a custom fault, and no fault of files or clocks.
+/// - If the test has the [default faults](Fault::defaults), it may tear its power losses.
+/// - It may divide the `interval` of the clients by four, and let half of them wait up to 8 s for a reply.
 /// - After about 5 s of overlapping faults, the cluster may recover. So it may between any two faults that it could not
 ///   take at once, unless the test itself has several lanes.
-/// - No fault begins once the run has taken its `duration`, or 5 s if that is more.
-/// - Warnings about faults without an effect are left to the first round, except that the campaign warns of a listed
-///   trigger that fired in no round. A vacuous or undecided history is only a warning, even in strict mode.
+/// - No fault begins once the run has taken its `duration`, or 5 s if that is more. About one round in 16 has four times
+///   the `duration`, within half of the `timetrap`.
+///
+/// A warning about a fault or a role counts only if no round has made up for it. Even in strict mode, a later round only
+/// warns if its history is vacuous or undecided, or if it is a long one and exceeds the `timetrap`.
 ///
 /// A failed round is not retried. The first round with each first cause is reported with its bundle, for up to 20 causes.
-/// It is then shrunk for a quarter of the campaign's time or 10 min, whichever is less, or for as long as `PEER_SHRINK`
-/// says. No round and no run of the shrinker begins after the campaign's time.
+/// All slots then shrink it, for 10 min or as long as `PEER_SHRINK` says. No round begins after the campaign's time. The
+/// shrinker may exceed that time by half, and by 10 min at most.
 ///
 /// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the nodes of its nemesis. In
 /// a `sequence`, its rounds run one at a time.
@@ -179,10 +187,11 @@ impl<'a> Nemesis<'a> {
     /// If this method is never called, the faults are a kill and a pause. A test with `network` also gets a partition,
     /// and a test with `disks` also gets a power loss on all nodes. The node with each [role](Self::role) is killed, and
     /// isolated or else paused; while the role is vacant, a random node takes its place. A campaign also isolates, delays
-    /// and powers off single nodes.
+    /// and powers off single nodes, pauses the node with each role, and slows all syncs. [`Fault::defaults`] stands for all
+    /// of these. The test warns if a role never has a node, or if only some nodes have disks.
     ///
-    /// Seeds of the form 2000000000000000 to 2000004294967295, which `peer` chooses, draw the default faults on roles. Other
-    /// seeds, such as 7, draw none.
+    /// Only the seeds that `peer` chooses, which have 16 digits, draw the default faults on roles. Other seeds, such as 7,
+    /// draw none.
     pub fn faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         self.faults.get_or_insert_default().extend(faults);
         self
@@ -338,14 +347,15 @@ impl<'a> Nemesis<'a> {
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
-        let customs = Customs::of(self.faults.iter().chain(&self.other_lanes).flatten().filter_map(Fault::definition))?;
+        let customs = Customs::of(self.listed().filter_map(Fault::definition))?;
         let own = scope.handles();
         let owns_nodes = self.nodes.iter().all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
         let incidents = scope.incidents().clone();
         let cluster = Cluster { nodes: self.nodes.clone(), scope, net: Net::current(), customs };
         let recovery = Recovery { operations: self.progress, limit: self.recovery, trial, incidents };
         let player = Player::new(cluster, std::mem::take(&mut self.roles), recovery);
-        let left_out = defaults::left_out(&player.cluster).filter(|_| self.has_defaults());
+        let lists_power_loss = self.listed().any(|fault| fault.action == Action::PowerOff);
+        let left_out = defaults::left_out(&player.cluster).filter(|_| self.has_defaults() && !lists_power_loss);
         let plan = self.plan(&player, duration)?;
         if let Some(hunt) = &player.trial.hunt {
             hunt.fitness.get_or_init(|| match plan.seed {
@@ -367,8 +377,12 @@ impl<'a> Nemesis<'a> {
         Ok((player, plan))
     }
 
+    fn listed(&self) -> impl Iterator<Item = &Fault> {
+        self.faults.iter().chain(&self.other_lanes).flatten()
+    }
+
     fn has_defaults(&self) -> bool {
-        self.faults.is_none() || self.faults.iter().chain(&self.other_lanes).flatten().any(|fault| fault.is_defaults)
+        self.faults.is_none() || self.listed().any(|fault| fault.is_defaults)
     }
 
     fn plan(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
@@ -382,14 +396,7 @@ impl<'a> Nemesis<'a> {
         } else {
             return self.draw(player, duration);
         };
-        Ok(Plan {
-            schedule,
-            is_drawn: false,
-            seed: None,
-            lanes: Vec::new(),
-            time_limit: Duration::MAX,
-            is_heavy: false,
-        })
+        Ok(Plan { schedule, is_drawn: false, seed: None, lanes: Vec::new(), time_limit: Duration::MAX, is_long: false })
     }
 
     fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
@@ -397,8 +404,8 @@ impl<'a> Nemesis<'a> {
         let chosen = trial.round_seed.or(setting::seed()?).or(self.seed);
         let seed = chosen.or(trial.seed.get().copied()).unwrap_or_else(fresh_seed);
         trial.seed.get_or_init(|| seed);
-        let (drawing, terms) =
-            (Drawing::of(seed), Terms { duration, recovery: self.recovery, may_tear: self.has_defaults() });
+        let may_tear = self.has_defaults() && player.cluster.has_disks();
+        let (drawing, terms) = (Drawing::of(seed), Terms { duration, recovery: self.recovery, may_tear });
         let (menu, check) = (self.menu(player, drawing)?, |step: &_| player.check(step));
         // A variation may leave out an invalid fault, so draw from all faults in any case.
         let (schedule, lanes) = menu.draw(seed, duration, check)?;
@@ -409,7 +416,7 @@ impl<'a> Nemesis<'a> {
                 seed: Some(seed),
                 lanes,
                 time_limit: Duration::MAX,
-                is_heavy: false,
+                is_long: false,
             });
         }
         let guide = trial.hunt.as_ref().filter(|hunt| !hunt.is_first).and_then(|hunt| hunt.guide.as_ref());
@@ -426,14 +433,7 @@ impl<'a> Nemesis<'a> {
         let room =
             trial.timetrap.map_or(wanted, |limit| (limit / 2).saturating_sub(player.cluster.scope.since().elapsed()));
         let (time_limit, seed) = (wanted.min(room).max(usual), guide.is_none().then_some(seed));
-        Ok(Plan {
-            is_heavy: schedule.clients.pace.is_some(),
-            schedule,
-            is_drawn: true,
-            seed,
-            lanes: Vec::new(),
-            time_limit,
-        })
+        Ok(Plan { is_long: time_limit > usual, schedule, is_drawn: true, seed, lanes: Vec::new(), time_limit })
     }
 
     fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, String> {

@@ -4,10 +4,11 @@
 //! |---|---|
 //! | a second fault on the same node | a leader that trusts its lease when it resumes, while it is still cut off |
 //! | a fault at a held sync | a new state that is saved before the snapshot to which it refers |
-//! | torn writes | a recovery that does not cut off a partial record |
+//! | torn writes, and crashes in a row | a recovery that does not cut off a partial record |
 //! | patient clients | a deposed leader that acknowledges a write whose entry was replaced |
 //! | faster clients, longer rounds | anything that needs a long log, as a snapshot does |
 
+use std::ops::Range;
 use std::time::Duration;
 
 use peer_disk::Moment;
@@ -15,7 +16,7 @@ use peer_disk::Moment;
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
 use super::guide::Guide;
-use super::menu::{GAPS, Menu};
+use super::menu::{GAPS, LASTING, Menu};
 use super::schedule::{Action, Event, Schedule, Step, Target};
 use super::variation::{self, BRIEF, Extras, Round};
 use crate::history::Manner;
@@ -24,6 +25,9 @@ use crate::history::Manner;
 pub(super) const SHORTEST_ROUND: Duration = Duration::from_secs(5);
 /// A long round takes this many times the test's duration, and fast clients pause for this many times less.
 const FACTOR: u32 = 4;
+/// How many crashes follow a fault on its node, and how soon each does.
+const CRASHES: usize = 3;
+const SOON: Range<Duration> = Duration::ZERO..Duration::from_millis(800);
 /// Longer than a fault and the reconnection after it.
 const PATIENCE: Duration = Duration::from_secs(8);
 
@@ -32,7 +36,7 @@ const PATIENCE: Duration = Duration::from_secs(8);
 pub(super) struct Terms {
     pub(super) duration: Duration,
     pub(super) recovery: Duration,
-    /// Only the default faults tear. Many stores do not promise to survive that, and their tests list their faults.
+    /// Only a test with the default faults tears. Many stores do not promise to survive that.
     pub(super) may_tear: bool,
 }
 
@@ -47,10 +51,12 @@ pub(super) fn draw(
 ) -> Result<(Schedule, Duration), String> {
     let mut round = Round { menu, dice: Dice::new(seed.rotate_left(32)), guide };
     let [is_long, is_fast, is_patient, tears, pairs, holds, ambushes] =
-        [0.06, 0.3, 0.5, 0.5, 0.4, 0.35, 0.6].map(|chance| round.dice.happens(chance));
-    let holds = holds && round.guide.as_ref().is_some_and(|guide| guide.knows_syncs());
+        [0.06, 0.3, 0.5, 0.6, 0.4, 0.5, 0.85].map(|chance| round.dice.happens(chance));
+    // A trigger would disturb the timing of a pair, and another lane the writes that a recovery has to catch up with.
+    let holds = holds && !pairs && round.guide.as_ref().is_some_and(|guide| guide.knows_syncs());
     let duration = terms.duration * if is_long { FACTOR } else { 1 };
-    let extras = Extras { guide: round.guide.as_deref_mut(), lane: !pairs, ambush: ambushes && !holds };
+    let extras =
+        Extras { guide: round.guide.as_deref_mut(), lane: !pairs && !holds, ambush: ambushes && !pairs && !holds };
     let (mut schedule, time) = (variation::draw(menu, seed, duration, extras, check)?, duration.max(SHORTEST_ROUND));
     let steps = &mut schedule.steps;
     steps.retain(|step| step.at < time);
@@ -79,57 +85,95 @@ pub(super) fn draw(
 }
 
 impl Round<'_> {
-    /// Adds a fault on the same node to each step, during it or just after it. The steps must not overlap.
+    /// Adds faults on the same node to each step: one during it, or crashes just after it. The steps must not overlap.
     fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, String> {
         let (mut all, mut shift) = (Vec::new(), Duration::ZERO);
         for step in steps {
             let first = Step { at: step.at + shift, ..step.clone() };
-            let second = self.follower(&first)?;
-            shift += second.as_ref().map_or(Duration::ZERO, |second| second.end().saturating_sub(first.end()));
-            all.extend([first].into_iter().chain(second));
+            let followers = match self.nested(&first)? {
+                Some(nested) => vec![nested],
+                None => self.crashes(&first)?,
+            };
+            shift += followers.last().map_or(Duration::ZERO, |last| last.end().saturating_sub(first.end()));
+            all.extend([first].into_iter().chain(followers));
         }
         Ok(all)
     }
 
-    fn follower(&mut self, first: &Step) -> Result<Option<Step>, String> {
-        let (menu, is_nested) = (self.menu, !first.action.ends_process() && self.dice.happens(0.75));
-        let fits = |fault: &&Fault| may_follow(fault, first) && !(is_nested && is_alike(&fault.action, &first.action));
-        let mut faults: Vec<&Fault> = menu.lanes.iter().flatten().filter(fits).collect();
-        // A test that has set its gaps may need them for a recovery.
-        if faults.is_empty() || !is_nested && menu.gaps.is_some() {
-            return Ok(None);
-        }
-        let fault = self.dice.take(&mut faults);
-        let at = match is_nested {
-            true if self.dice.happens(0.5) => first.at,
-            true => self.dice.time(&(first.at..first.end()))?,
-            false => first.end() + self.dice.time(&BRIEF)?,
-        };
-        let step = menu.step(&self.timed(fault), at, &mut self.dice)?;
-        Ok(Some(Step { at, target: Target::Same, holders: Vec::new(), ..step }))
+    /// Chooses a fault of the test, with a chance in proportion to its weight.
+    fn choose(&mut self, weight: impl Fn(&Fault) -> f64) -> Option<Fault> {
+        let mut timed = self.menu.lanes.iter().flatten().filter(|fault| fault.event.is_none());
+        timed.nth(self.dice.weighted(timed.clone().map(&weight))?).cloned()
     }
 
-    /// Arms a trigger on a learned sync as each fault begins or ends, since rare syncs come with elections and recoveries.
+    /// Draws a step that begins at `at`. It lasts as wished, unless the test has set its time.
+    fn step(&mut self, fault: &Fault, at: Duration, wish: Range<Duration>) -> Result<Step, String> {
+        let lasting = fault.lasting.clone().or(self.menu.lasting.clone()).unwrap_or(wish);
+        Ok(Step { at, ..self.menu.step(&fault.clone().lasting(lasting), at, &mut self.dice)? })
+    }
+
+    /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again before it is reconnected,
+    /// so that it acts on what it knew before.
+    fn nested(&mut self, first: &Step) -> Result<Option<Step>, String> {
+        if first.action.ends_process() || self.dice.happens(0.15) {
+            return Ok(None);
+        }
+        let at = if self.dice.happens(0.7) { first.at } else { self.dice.time(&(first.at..first.end()))? };
+        let weight = |fault: &Fault| match &fault.action {
+            action if !may_follow(fault, first, at) || is_alike(action, &first.action) => 0.0,
+            Action::Pause | Action::Isolate | Action::Partition => 4.0,
+            _ => 1.0,
+        };
+        let (Some(fault), left) = (self.choose(weight), first.end() - at) else { return Ok(None) };
+        let wish =
+            if fault.action.is_of_network() { left + SOON.end / 2..left + SOON.end } else { left / 2..left * 9 / 10 };
+        Ok(Some(Step { target: Target::Same, ..self.step(&fault, at, wish)? }))
+    }
+
+    /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what the last one has written.
+    fn crashes(&mut self, first: &Step) -> Result<Vec<Step>, String> {
+        let mut crashes: Vec<Step> = Vec::new();
+        // A test that has set its gaps may need them for a recovery.
+        while crashes.len() < CRASHES && self.menu.gaps.is_none() {
+            let at = crashes.last().unwrap_or(first).end() + self.dice.time(&SOON)?;
+            let weight = |fault: &Fault| match fault.action {
+                Action::Kill if may_follow(fault, first, at) => 1.0,
+                Action::PowerOff if may_follow(fault, first, at) => 3.0,
+                _ => 0.0,
+            };
+            let Some(fault) = self.choose(weight) else { break };
+            crashes.push(Step { target: Target::Same, ..self.step(&fault, at, BRIEF)? });
+        }
+        Ok(crashes)
+    }
+
+    /// Arms triggers on learned syncs. Rare syncs come with the election as a fault begins, or with the recovery after it.
     fn sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, String> {
         let (menu, mut triggers) = (self.menu, Vec::new());
-        let fits = |fault: &&Fault| fault.event.is_none() && fault.role().is_none() && menu.may_overlap(fault);
-        let faults: Vec<&Fault> = menu.lanes.iter().flatten().filter(fits).collect();
-        let weights = faults.iter().map(|fault| if fault.action == Action::PowerOff { 6.0 } else { 1.0 });
+        let weight = |fault: &Fault| match fault.action {
+            _ if fault.role().is_some() || !menu.may_overlap(fault) => 0.0,
+            // A kill keeps the unsynced writes, and so leaves another state than a power loss.
+            Action::Kill => 8.0,
+            Action::PowerOff => 4.0,
+            ref action => f64::from(action.is_of_network()),
+        };
         for cause in steps.iter().filter(|step| step.trigger.is_none()) {
-            let event = self.guide.as_deref_mut().and_then(Guide::sync);
-            let Some((chosen, event)) = self.dice.weighted(weights.clone()).zip(event) else { break };
-            let fault =
-                Fault { event: Some(event), ..self.timed(faults[chosen]) }.after(Duration::ZERO..Duration::ZERO);
-            let at = if self.dice.happens(0.5) { cause.at } else { cause.end() };
-            triggers.push(Step { at, ..menu.step(&fault, at, &mut self.dice)? });
+            for at in self.dice.happens(0.3).then_some(cause.at).into_iter().chain([cause.end()]) {
+                let event = self.guide.as_deref_mut().and_then(Guide::sync);
+                let Some(fault) = self.choose(weight).filter(|_| event.is_some()) else { continue };
+                let wish = if fault.action.ends_process() { BRIEF } else { LASTING };
+                triggers.push(self.step(&Fault { event, ..fault }.after(Duration::ZERO..Duration::ZERO), at, wish)?);
+            }
         }
         Ok(triggers)
     }
 }
 
-/// Whether the test itself could aim `fault` at the nodes of `first`, and a second such fault adds no lasting harm.
-fn may_follow(fault: &Fault, first: &Step) -> bool {
+/// Whether the test itself could aim `fault` at the nodes of `first` at that time, and the fault adds no lasting harm.
+fn may_follow(fault: &Fault, first: &Step, at: Duration) -> bool {
     let can_aim = match (&fault.aim, &first.target) {
+        // Later, that node may have another role.
+        (Aim::Fixed(Target::Role(_)), _) if at > first.at => false,
         (Aim::Fixed(target), first) => target == first,
         (Aim::Any(count), Target::Ranks(ranks)) => *count == ranks.len(),
         (Aim::Usual, Target::Ranks(ranks)) => ranks.len() == 1,
@@ -137,7 +181,7 @@ fn may_follow(fault: &Fault, first: &Step) -> bool {
         _ => false,
     };
     let adds_up = matches!(fault.action, Action::Damage { .. } | Action::Custom(_) | Action::Clock(_));
-    can_aim && !adds_up && fault.event.is_none() && first.trigger.is_none()
+    can_aim && !adds_up && first.trigger.is_none()
 }
 
 /// Whether one of the faults would hide the other on the same node.

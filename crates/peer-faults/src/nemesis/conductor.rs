@@ -154,6 +154,7 @@ impl Conductor<'_, '_> {
                 // A second fault on a node is meant to find that node still recovering.
                 Turn::Begin(index) if during.is_empty() && schedule.steps[index].target == Target::Same => {
                     self.recover(wait, 0).await?;
+                    self.has_recovered.set(false);
                 }
                 _ if during.is_empty() => drop(self.recover(wait, recovery.operations).await?),
                 _ if has_overlaps => io_thread::sleep(wait).await,

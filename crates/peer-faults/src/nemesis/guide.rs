@@ -5,7 +5,7 @@
 //! candidates appear in most rounds, but seldom in each. A round with a trigger also gets a fault that its message has
 //! followed. The messages of every boot rank last.
 //!
-//! A store syncs few kinds of files. So the triggers visit each kind in turn, before and after its sync, the rarest first.
+//! A store syncs few kinds of files. So the triggers visit each kind, before and after its sync, and the rare ones more often.
 //!
 //! A fault has led somewhere new if a rare message, or an order of two such messages, appears for the first time while it
 //! is in effect or just after it. The chances of faults and triggers grow with how often they have done that.
@@ -118,9 +118,8 @@ impl Guide {
     /// Chooses the sync of a trigger. A file that was synced only once may have a random name.
     pub(super) fn sync(&mut self) -> Option<Event> {
         let recurring = self.syncs.iter_mut().filter(|(_, synced)| synced.count > 1.0);
-        let ((pattern, moment), synced) = recurring.min_by(|(_, one), (_, other)| {
-            one.visits.total_cmp(&other.visits).then(one.count.total_cmp(&other.count))
-        })?;
+        let rank = |synced: &Synced| (synced.visits + CHOICE) * synced.count.cbrt();
+        let ((pattern, moment), synced) = recurring.min_by(|(_, one), (_, other)| rank(one).total_cmp(&rank(other)))?;
         synced.visits += CHOICE;
         Some(Event::Sync(*moment, pattern.clone()))
     }
@@ -246,6 +245,13 @@ mod tests {
         let mut guide = Guide::default();
         learn(&mut guide, 0, frequent.chain(rare.map(String::from)), &[injection("kill 0 for 1s", 1)]);
         assert_eq!(Vec::from_iter(guide.messages.keys()), ["Won election for term"]);
+    }
+
+    #[test]
+    fn each_state_is_a_message_of_its_own() {
+        let (mut guide, states) = (Guide::default(), ["follower", "pre-candidate", "candidate", "leader"]);
+        learn(&mut guide, 0, states.map(|it| format!("1100 became {it} at term 2")), &[injection("pause 0 for 1s", 1)]);
+        assert!(guide.messages.contains_key("became leader at term"), "{:?}", guide.messages.keys());
     }
 
     #[test]

@@ -22,6 +22,13 @@ pub(crate) struct Injection {
 }
 
 impl Injection {
+    /// Whether the fault has certainly done nothing. Other kinds of faults can fail a run before they take effect, as a
+    /// custom one does with an error.
+    pub(super) fn was_idle(&self) -> bool {
+        let action = &self.played.action;
+        self.healed.is_some() && !self.took_effect && (action.is_of_network() || *action == Action::Pause)
+    }
+
     /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
     pub(crate) fn circumstances(&self) -> [String; 3] {
         let Step { action, target, .. } = &self.played;
@@ -39,19 +46,15 @@ pub(super) fn played(planned: &Schedule, injected: &[Injection]) -> Schedule {
 
 /// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
 pub(super) fn suspects(injected: &[Injection], time: Duration) -> Vec<Injection> {
-    // Other faults can fail a run before they take effect, as a custom one does with an error.
-    let is_harmless = |Injection { played: Step { action, .. }, took_effect, healed, .. }: &Injection| {
-        healed.is_some() && !took_effect && (action.is_of_network() || *action == Action::Pause)
-    };
-    let early = injected.iter().filter(|it| it.began < time && !is_harmless(it));
+    let early = injected.iter().filter(|it| it.began < time && !it.was_idle());
     let mut suspects = Vec::from_iter(BTreeMap::from_iter(early.map(|it| (it.index, it.clone()))).into_values());
     suspects.sort_by_key(|it| it.began);
     suspects
 }
 
-/// Whether two faults without triggers have overlapped.
+/// Whether faults of two lanes have overlapped.
 pub(super) fn has_overlap(injected: &[Injection]) -> bool {
-    let timed = injected.iter().filter(|it| it.played.trigger.is_none());
+    let timed = injected.iter().filter(|it| it.played.trigger.is_none() && it.played.target != Target::Same);
     timed.clone().zip(timed.skip(1)).any(|(one, next)| one.healed.is_some_and(|healed| next.began < healed))
 }
 

@@ -59,6 +59,7 @@ impl Recovery {
         let before: Vec<_> =
             histories.iter().filter_map(|history| Some((history, history.progress()?, history.begun()))).collect();
         io_thread::sleep(time).await;
+        let since = Instant::now();
         for (history, before, begun) in before {
             let has_gained = |count| history.progress().is_none_or(|now| now >= before.saturating_add(count));
             // If the wait for the operations times out, accept a single success, because a
@@ -85,6 +86,8 @@ impl Recovery {
             };
             return Err(Stall { lack, last_attempt: history.last_error() });
         }
+        let mut slowest = self.trial.slowest_recovery.lock();
+        *slowest = since.elapsed().max(*slowest);
         Ok(())
     }
 

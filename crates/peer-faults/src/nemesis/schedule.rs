@@ -149,9 +149,11 @@ impl Schedule {
 
     /// Sets the least number of passes. One pass needs a setting only if a fault may miss its effect by chance. Damage to
     /// files is never repeated, because it adds up.
-    pub(crate) fn repeated(self, passes: u32) -> Self {
-        let may_miss = |Step { action, trigger, .. }: &Step| {
-            trigger.is_some()
+    pub(super) fn repeated(self, passes: u32) -> Self {
+        let may_miss = |Step { action, trigger, target, .. }: &Step| {
+            // The wait for a role may outlast the fault that it is to overlap.
+            matches!(target, Target::Role(_)) && self.has_overlaps()
+                || trigger.is_some()
                 || action.is_of_network()
                 || matches!(action, Action::TornPowerOff(_) | Action::DelaySyncs(_))
         };
@@ -187,10 +189,12 @@ impl Step {
     }
 
     /// Whether the sync that triggers this step waits until the fault is in effect. It does not if the fault first calls
-    /// a function of the test, which may need an answer of that node.
+    /// a function of the test, which may need an answer of that node. Nor can a pause complete while a thread is held.
     pub(super) fn holds_sync(&self) -> bool {
         let calls_test = matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
-        matches!(self.trigger, Some(Trigger { event: Event::Sync(..), delay: Duration::ZERO })) && !calls_test
+        matches!(self.trigger, Some(Trigger { event: Event::Sync(..), delay: Duration::ZERO }))
+            && !calls_test
+            && !matches!(self.action, Action::Pause | Action::Slow(_))
     }
 
     /// Returns the first version of the format that has this step.

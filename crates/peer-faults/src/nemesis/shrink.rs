@@ -18,9 +18,17 @@ use crate::history::Manner;
 /// The passes in each probe of a part.
 const PROBES: [u32; 3] = [1, 3, 6];
 const MOST_PASSES: u32 = 20;
-/// The passes of a run take no longer than this, or than half of the test's time limit.
+/// The passes of a run take no longer than this, or than half of their room.
 const LONGEST: Duration = Duration::from_secs(90);
 pub(crate) const MEASUREMENTS: usize = 10;
+
+#[derive(Clone, Copy)]
+pub(crate) struct Timing {
+    /// What the test's time limit leaves after the set-up.
+    pub(crate) room: Duration,
+    /// How long the nemesis may have to wait for the clients after a fault.
+    pub(crate) recovery: Duration,
+}
 
 /// Some steps of the failed schedule.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,15 +93,15 @@ pub(crate) struct Search {
 
 impl Search {
     /// `suspects` are the faults of `planned` that began before its failure. The others are dropped without a run.
-    pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timetrap: Duration) -> Self {
+    pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
         let (mut whole, mut delays) = (planned.clone(), BTreeMap::new());
         for Injection { index, played, began, healed, .. } in suspects {
             whole.steps[*index] = played.clone();
             let took = healed.map_or(played.lasting, |healed| healed - *began);
-            delays.insert(*index, took.saturating_sub(played.end() - played.at));
+            delays.insert(*index, took.saturating_sub(played.end() - played.at) + timing.recovery);
         }
         Self {
-            longest: LONGEST.min(timetrap / 2),
+            longest: LONGEST.min(timing.room / 2),
             best: Part { steps: delays.keys().copied().collect(), has_manner: whole.clients != Manner::default() },
             recent: suspects.iter().rev().map(|it| it.index).collect(),
             probed: BTreeMap::new(),
@@ -218,6 +226,8 @@ mod tests {
     use super::*;
     use crate::nemesis::file::{PINNED_3, parse};
 
+    const TIMING: Timing = Timing { room: Duration::from_secs(60), recovery: Duration::ZERO };
+
     fn read(lines: &str) -> Schedule {
         parse(&format!("peer schedule 6\n{lines}\nend"), |_| Ok(())).unwrap()
     }
@@ -228,8 +238,7 @@ mod tests {
 
     /// Searches with so many runs at once.
     fn shrink(whole: &Schedule, slots: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-        let (mut search, mut running) =
-            (Search::new(whole, &injected(whole), Duration::from_secs(60)), VecDeque::new());
+        let (mut search, mut running) = (Search::new(whole, &injected(whole), TIMING), VecDeque::new());
         loop {
             while running.len() < slots
                 && let Some(job) = search.next(true)
@@ -282,7 +291,7 @@ mod tests {
     #[test]
     fn later_faults_go_without_a_run_and_the_last_suspect_is_tried_first() {
         let whole = read("kill 0 for 1s\nkill 1 for 1s\nkill 2 for 1s");
-        let search = Search::new(&whole, &injected(&whole)[..2], Duration::MAX);
+        let search = Search::new(&whole, &injected(&whole)[..2], TIMING);
         assert_eq!((search.result().faults.len(), search.result().is_complete), (2, false));
         assert_eq!(search.next(true).unwrap().schedule, read("kill 1 for 1s"));
     }

@@ -8,7 +8,7 @@ use glob::Pattern;
 use peer_base::util::truncate;
 use peer_disk::Moment;
 use peer_report::foreign::log_groups;
-use peer_report::foreign::log_lines::Logged;
+use peer_report::foreign::log_lines::{Logged, pattern};
 
 use super::injection::Injection;
 use super::schedule::Event;
@@ -21,6 +21,8 @@ const LINE_BYTES: usize = 500;
 const PATTERNS: usize = 50;
 /// A rare message appears at most this often per node and fault.
 const RARE: usize = 2;
+/// A word with up to so many values names a state, as in "became leader", and each value makes its own message.
+const STATES: usize = 8;
 /// How long after its end a fault may still cause a message.
 const AFTERMATH: Duration = Duration::from_secs(1);
 /// Lines of one node with less time between them are a burst, whose order says nothing new.
@@ -73,8 +75,7 @@ pub(crate) struct Sightings {
 }
 
 impl Sightings {
-    pub(crate) fn of(Log { mut lines, mut syncs }: Log, injected: &[Injection]) -> Self {
-        lines.sort_by_key(|line| line.at);
+    pub(crate) fn of(Log { lines, mut syncs }: Log, injected: &[Injection]) -> Self {
         syncs.retain(|pattern, _| triggers::pattern(pattern).is_ok());
         Self { lines: rare(&lines, injected), syncs }
     }
@@ -117,28 +118,47 @@ pub(super) struct Rare {
     pub(super) is_in_burst: bool,
 }
 
+/// Groups the lines by their message. `most` is the greatest size of a rare group.
+fn grouped(lines: &[Entry], most: usize) -> Vec<Vec<&Entry>> {
+    let (mut similar, mut groups) = (BTreeMap::<usize, Vec<&Entry>>::new(), Vec::new());
+    for (line, sorted) in lines.iter().zip(log_groups::sort(lines.iter().map(|line| &*line.text))) {
+        similar.entry(sorted.group).or_default().push(line);
+    }
+    for group in similar.into_values() {
+        let mut variants = BTreeMap::<String, Vec<&Entry>>::new();
+        for line in group.iter().filter(|_| group.len() <= STATES * most) {
+            variants.entry(pattern(&Logged::of(&line.text).message)).or_default().push(line);
+        }
+        if (1..=STATES).contains(&variants.len()) { groups.extend(variants.into_values()) } else { groups.push(group) }
+    }
+    groups
+}
+
 fn rare(lines: &[Entry], injected: &[Injection]) -> Vec<Rare> {
-    let sorted = log_groups::sort(lines.iter().map(|line| &*line.text));
-    let mut groups = HashMap::<usize, Vec<&Entry>>::new();
-    lines.iter().zip(&sorted).for_each(|(line, it)| groups.entry(it.group).or_default().push(line));
     let nodes = lines.iter().map(|line| line.rank + 1).max().unwrap_or_default();
     let most = RARE * nodes * injected.len();
+    let groups = grouped(lines, most);
     let text_of = |group: &[&Entry]| {
         let follows = |line: &&&Entry| injected.iter().any(|injection| may_cause(injection, line.at));
         let text = (group.len() <= most).then(|| shared_text(group))??;
         // The text may be a part of a frequent message, too.
-        let matching = groups.values().filter(|other| other.len() > most && other[0].text.contains(&text));
+        let matching = groups.iter().filter(|other| other.len() > most && other[0].text.contains(&text));
         (matching.count() == 0).then(|| (text, 2 * group.iter().filter(follows).count() > group.len()))
     };
-    let texts: HashMap<usize, _> = groups.iter().filter_map(|(id, group)| Some((*id, text_of(group)?))).collect();
-    let (mut rare, mut last_of_node) = (Vec::<Rare>::new(), HashMap::new());
-    for (Entry { rank, at, .. }, (text, follows)) in
-        lines.iter().zip(&sorted).filter_map(|(line, it)| Some((line, texts.get(&it.group)?)))
-    {
-        if let Some(last) = last_of_node.insert(*rank, rare.len()) {
-            rare[last].is_in_burst = *at - rare[last].at < BURST;
-        }
-        rare.push(Rare { text: text.clone(), rank: *rank, at: *at, follows_faults: *follows, is_in_burst: false });
+    let (mut rare, mut next_of_node) = (Vec::new(), HashMap::new());
+    for (group, (text, follows_faults)) in groups.iter().filter_map(|group| Some((group, text_of(group)?))) {
+        let of = |line: &&Entry| Rare {
+            text: text.clone(),
+            rank: line.rank,
+            at: line.at,
+            follows_faults,
+            is_in_burst: false,
+        };
+        rare.extend(group.iter().map(of));
+    }
+    rare.sort_by_key(|line| line.at);
+    for line in rare.iter_mut().rev() {
+        line.is_in_burst = next_of_node.insert(line.rank, line.at).is_some_and(|next| next - line.at < BURST);
     }
     rare
 }

@@ -13,7 +13,9 @@ use peer_runtime::scope::{self, Scope};
 use super::guide::Guide;
 use super::injection::{self, Injection};
 use super::schedule::Schedule;
+use super::shrink::Timing;
 use super::sightings::Log;
+use super::timeline;
 use crate::history::{self, HistoryOwner, Recording};
 use crate::network::Net;
 use crate::seed;
@@ -35,6 +37,8 @@ pub(crate) struct Trial {
     pub(crate) plan: OnceLock<Plan>,
     /// The faults, in the order in which they began.
     pub(crate) injected: Mutex<Vec<Injection>>,
+    /// The longest time that the clients have needed to make progress, beyond a gap.
+    pub(crate) slowest_recovery: Mutex<Duration>,
     /// The incident of a node that has ended the run.
     pub(crate) crash: OnceLock<Judged>,
     pub(crate) histories: Arc<Mutex<Vec<Arc<dyn Recording>>>>,
@@ -53,8 +57,8 @@ pub(crate) struct Plan {
     pub(super) lanes: Vec<Option<usize>>,
     /// No fault begins after the run has taken this long.
     pub(super) time_limit: Duration,
-    /// Whether the run is longer or busier than the test has asked for, so that its time limit may not suffice.
-    pub(crate) is_heavy: bool,
+    /// Whether the run is longer than the test has asked for, so that its time limit may not suffice.
+    pub(crate) is_long: bool,
 }
 
 /// What a campaign and the nemesis of one of its rounds tell each other.
@@ -102,14 +106,28 @@ impl Trial {
         self.hunt.as_ref().filter(|hunt| hunt.fitness.get().is_some_and(Result::is_ok))
     }
 
-    /// Returns the schedule that repeats the injected faults.
+    /// Returns the schedule that repeats the injected faults. That of a round is made to pass in strict mode, although
+    /// the round itself may have faults without an effect.
     pub(crate) fn played(&self) -> Option<Schedule> {
-        Some(injection::played(&self.plan.get()?.schedule, &self.injected.lock()))
+        let (planned, mut injected) = (&self.plan.get()?.schedule, self.injected.lock().clone());
+        let played = injection::played(planned, &injected);
+        if self.round().is_none() {
+            return Some(played);
+        }
+        // A round has one pass, and so one injection for each step.
+        injected.sort_by_key(|injection| injection.index);
+        Some(Schedule { steps: timeline::only(&played, |index| !injected[index].was_idle()), ..played }.repeated(1))
     }
 
     /// Returns the faults that may have caused a failure at `time`, in the order in which they last began.
     pub(crate) fn suspects(&self, time: Duration) -> Vec<Injection> {
         injection::suspects(&self.injected.lock(), time)
+    }
+
+    /// Returns what this run has shown about the time that further runs need and have.
+    pub(crate) fn timing(&self) -> Option<Timing> {
+        let set_up = self.injected.lock().first().map(|first| first.began).unwrap_or_default();
+        Some(Timing { room: self.timetrap?.saturating_sub(set_up), recovery: *self.slowest_recovery.lock() })
     }
 
     pub(crate) fn had_overlap(&self) -> bool {

@@ -12,9 +12,8 @@ fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {
     match doubt {
         FaultNotRun(fault) | TriggerNotFired(fault) => is_refuted(&FaultIdle(fault.clone()), caveats),
         FaultIdle(_) | RoleNotFound(_) | NothingSynced => withdrawn.any(|other| other == doubt),
-        NoSync(_) | NoWrite(_) | NoFile(_) | NoTear(_) => {
-            withdrawn.any(|other| discriminant(other) == discriminant(doubt))
-        }
+        NoSync { fault, .. } => withdrawn.any(|other| matches!(other, NoSync { fault: other, .. } if other == fault)),
+        NoTear(_) => withdrawn.any(|other| matches!(other, NoTear(_))),
         _ => false,
     }
 }
@@ -24,7 +23,8 @@ pub(super) fn needs_pass(caveats: &[Caveat]) -> bool {
     use Doubt::*;
     caveats.iter().filter(|caveat| is_refuted(caveat.doubt(), caveats)).for_each(Caveat::withdraw);
     let mut standing = caveats.iter().filter_map(Caveat::standing);
-    standing.any(|it| matches!(it, TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync(_) | NoTear(_)))
+    standing
+        .any(|it| matches!(it, TriggerNotFired(_) | FaultIdle(_) | OverlapMissed { .. } | NoSync { .. } | NoTear(_)))
 }
 
 /// What a campaign has not tested. Its first round has all faults of the test, and so raises the doubts. Any round can
@@ -41,6 +41,7 @@ pub(crate) struct Untested {
 pub(crate) struct Effects {
     pub(crate) caveats: Vec<Caveat>,
     pub(crate) had_overlap: bool,
+    pub(crate) has_passed: bool,
 }
 
 impl Untested {
@@ -50,13 +51,13 @@ impl Untested {
         }
         self.early.push(Effects { had_overlap: round.had_overlap && !is_first, ..round });
         let Some(doubts) = &mut self.doubts else { return };
-        for Effects { caveats, had_overlap } in self.early.drain(..) {
+        for Effects { caveats, had_overlap, has_passed } in self.early.drain(..) {
             let standing = || caveats.iter().filter_map(Caveat::standing);
             doubts.retain(|doubt| match doubt {
                 Doubt::LaneAlone(_) => !had_overlap,
                 // These are raised only in a round that has them.
                 Doubt::Overload { .. } | Doubt::NoTraffic(_) => {
-                    standing().any(|it| discriminant(it) == discriminant(doubt))
+                    !has_passed || standing().any(|it| discriminant(it) == discriminant(doubt))
                 }
                 _ => !is_refuted(doubt, &caveats),
             });
@@ -82,7 +83,11 @@ mod tests {
 
     fn round(standing: &[Doubt], withdrawn: &[Doubt]) -> Effects {
         let withdrawn = withdrawn.iter().cloned().map(Caveat::new).inspect(Caveat::withdraw);
-        Effects { caveats: standing.iter().cloned().map(Caveat::new).chain(withdrawn).collect(), had_overlap: false }
+        Effects {
+            caveats: standing.iter().cloned().map(Caveat::new).chain(withdrawn).collect(),
+            had_overlap: false,
+            has_passed: true,
+        }
     }
 
     #[test]
@@ -98,7 +103,7 @@ mod tests {
     #[test]
     fn a_schedule_needs_a_pass_only_for_what_chance_can_give() {
         let needs = |standing: &[Doubt], withdrawn: &[Doubt]| needs_pass(&round(standing, withdrawn).caveats);
-        assert!(needs(&[NoTear("a".into())], &[NoSync("a".into())]));
+        assert!(needs(&[NoTear("a".into())], &[NoFile("a".into())]));
         assert!(!needs(&[NoTear("a".into())], &[NoTear("b".into())]));
         assert!(!needs(&[ExemptFile { node: "a".into(), path: "log".into() }], &[]));
     }

@@ -125,7 +125,7 @@ impl Round<'_> {
     }
 
     /// Chooses for how long the fault lasts in this round.
-    pub(super) fn timed(&mut self, fault: &Fault) -> Fault {
+    fn timed(&mut self, fault: &Fault) -> Fault {
         let lasting = match fault.lasting.as_ref().or(self.menu.lasting.as_ref()) {
             Some(range) => self.part_of(range),
             None if fault.custom.is_some() => self.part_of(&LASTING),

@@ -29,7 +29,7 @@ use super::tally::{Round, Tally};
 use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
 use crate::seed::Drawing;
 
-const OVERLONG: &str = "it was longer or busier than an ordinary run, and exceeded the `timetrap` of the test";
+const OVERLONG: &str = "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
 
 pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
     let attempting = &harness.attempting;
@@ -167,9 +167,9 @@ impl Rounds<'_> {
     fn add(&self, mut ran: Ran, round: u32) {
         let attempting = &self.harness.attempting;
         // A round may have so many faults that few operations succeed. That is no defect of the system.
-        // Nor is it one that the test's time limit does not suffice for more work than the test has asked for.
+        // Nor is it one that the test's time limit does not suffice for a longer run than the test has asked for.
         let is_overlong = matches!(ran.cause, Some(Cause::InTest { verdict: TestVerdict::TimedOut(_), .. }))
-            && ran.trial.plan.get().is_some_and(|plan| plan.is_heavy);
+            && ran.trial.plan.get().is_some_and(|plan| plan.is_long);
         let is_inconclusive = round > 1 && (ran.cause == Some(Cause::Inconclusive) || is_overlong);
         if let Some(problem) = ran.outcome.attempt.problem.as_ref().filter(|_| is_inconclusive) {
             let why = if is_overlong { OVERLONG } else { problem.message().lines().next().unwrap_or_default() };
@@ -188,7 +188,11 @@ impl Rounds<'_> {
         let injected = ran.trial.effective();
         let sightings = Sightings::of(log.unwrap_or_default(), &injected);
         self.guide.iter().for_each(|guide| guide.lock().learn(&sightings, &injected));
-        let effects = Effects { caveats: std::mem::take(&mut ran.caveats), had_overlap: ran.trial.had_overlap() };
+        let effects = Effects {
+            has_passed: ran.verdict.is_ok(),
+            caveats: std::mem::take(&mut ran.caveats),
+            had_overlap: ran.trial.had_overlap(),
+        };
         self.tally.lock().untested.add(effects, round == 1);
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
         let has_failed = ran.cause.is_some() && !is_inconclusive;

@@ -41,8 +41,6 @@ pub(super) fn add_trial(outcome: &mut AttemptOutcome, trial: &Trial) -> Option<&
     outcome.attempt.comments.push(format!("the nemesis injected {injected}{passes} of {planned}{seed}"));
     attach(outcome, SCHEDULE_FILE, schedule);
     match trial.played()? {
-        // A round may leave a fault without an effect, and so a replay needs further passes for it.
-        played if trial.round().is_some() => (attach(outcome, PLAYED_FILE, &played.repeated(1)), Some(PLAYED_FILE)).1,
         played if played.is_adaptive() || schedule.is_adaptive() || trial.hunt.is_some() => {
             (attach(outcome, PLAYED_FILE, &played), Some(PLAYED_FILE)).1
         }

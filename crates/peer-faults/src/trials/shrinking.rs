@@ -36,7 +36,12 @@ struct State {
 impl Shrinking {
     /// Returns `None` unless a test with a nemesis has failed.
     pub(super) fn of(ran: &Ran, limit: Duration) -> Option<Self> {
-        let search = Search::new(&ran.trial.plan.get()?.schedule, &ran.suspects(), ran.trial.timetrap?);
+        let mut timing = ran.trial.timing()?;
+        if matches!(ran.verdict, TestVerdict::TimedOut(_)) {
+            // Further passes would cause this failure by themselves.
+            timing.room = Duration::ZERO;
+        }
+        let search = Search::new(&ran.trial.plan.get()?.schedule, &ran.suspects(), timing);
         Some(Self {
             cause: ran.cause.clone()?,
             seed: ran.trial.seed.get().copied(),
