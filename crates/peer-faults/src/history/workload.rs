@@ -133,6 +133,6 @@ impl<C: Checker> History<C> {
 
     async fn pause(&self, client: &Client<C>) {
         let interval = self.interval / self.log.lock().manner.pace.unwrap_or(1);
-        io_thread::sleep(if client.take_error() { self.interval.max(AFTER_ERROR) } else { interval }).await;
+        io_thread::sleep(if client.take_error() { interval.max(AFTER_ERROR) } else { interval }).await;
     }
 }

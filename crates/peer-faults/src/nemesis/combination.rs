@@ -209,12 +209,12 @@ mod tests {
     /// If this test fails, fix the code instead of updating the expected schedule.
     #[test]
     fn a_seed_gives_the_same_round_in_every_release() {
-        let texts = rounds(&usual(), true, None).into_iter().map(|round| round.to_string());
-        let has_all = |(_, text): &(usize, String)| {
-            ["same", "start", "torn", "patience", "pace"].iter().all(|it| text.contains(it))
-        };
-        let pinned = "PINNED";
-        assert_eq!(texts.enumerate().find(has_all), Some((0, pinned.to_owned())));
+        let round = rounds(&usual(), true, None).swap_remove(140);
+        let pinned = "peer schedule 6\nclient_patience 8s\nclient_pace 4\n\
+            wait 85ms\nstart pause 2 for 2.418s\nwait 0ns\nisolate same node for 2.951s\n\
+            wait 7ms\ntorn_power_off 802809784 all for 36ms\n\
+            wait 325ms\ntorn_power_off 1706845909 same node for 288ms\nwait 1.5s\nend\n";
+        assert_eq!(Schedule { steps: round.steps[..4].to_vec(), ..round }.to_string(), pinned);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use peer_disk::Moment;
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::schedule::{
-    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role,
+    Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role, last_aimed,
 };
 use super::words::{self, Word};
 
@@ -94,12 +94,12 @@ impl Parser {
 
     /// Returns the target of a new step, or the one for which its `same node` stands.
     fn resolved(&self, step: &Step) -> Result<Target, String> {
-        let mut earlier = self.schedule.steps.iter().filter(|it| it.trigger.is_none() && it.target != Target::Same);
         match step.target {
             Target::Same if step.trigger.is_some() => Err("a trigger cannot aim at `same node`; write `it`".to_owned()),
-            Target::Same => {
-                Ok(earlier.next_back().ok_or("`same node` needs an earlier fault without `when`")?.target.clone())
-            }
+            Target::Same => Ok(last_aimed(&self.schedule.steps)
+                .ok_or("`same node` needs an earlier fault without `when`")?
+                .target
+                .clone()),
             _ => Ok(step.target.clone()),
         }
     }

@@ -14,6 +14,8 @@ pub(crate) struct Injection {
     /// The roles that its nodes held, as far as they are known.
     pub(super) roles: Vec<String>,
     pub(super) ranks: Vec<usize>,
+    /// Whether it was aimed at all nodes, perhaps as the same nodes as another fault.
+    pub(super) is_of_all: bool,
     /// False if the fault found nothing to act on, or has not acted yet.
     pub(super) took_effect: bool,
     /// This time and `healed` count from the start of the attempt.
@@ -31,8 +33,7 @@ impl Injection {
 
     /// Names the fault, the roles of its nodes and its event. The latter two may be empty.
     pub(crate) fn circumstances(&self) -> [String; 3] {
-        let Step { action, target, .. } = &self.played;
-        let fault = action.configured() + if *target == Target::All { " all" } else { "" };
+        let fault = self.played.action.configured() + if self.is_of_all { " all" } else { "" };
         [fault, self.roles.join(", "), self.played.event().map(ToString::to_string).unwrap_or_default()]
     }
 }
@@ -64,7 +65,7 @@ impl Injection {
     pub(super) fn example(schedule: &Schedule, index: usize, began: Duration) -> Self {
         let played = schedule.steps[index].clone();
         let healed = Some(began + played.lasting);
-        Self { index, played, roles: Vec::new(), ranks: vec![0], took_effect: true, began, healed }
+        Self { index, played, roles: Vec::new(), ranks: vec![0], is_of_all: false, took_effect: true, began, healed }
     }
 }
 

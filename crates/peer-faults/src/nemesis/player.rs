@@ -22,7 +22,7 @@ use super::inject::Injector;
 use super::injection::Injection;
 use super::recovery::{Recovery, Stall};
 use super::roles::Roles;
-use super::schedule::{Action, Event, Schedule, Step, Target};
+use super::schedule::{self, Action, Event, Schedule, Step, Target};
 use super::trial::{Plan, Trial};
 use super::triggers::{Sign, Source};
 use super::{crashes, untested};
@@ -185,6 +185,7 @@ impl<'a> Player<'a> {
     ) -> Result<(), Error> {
         let run = async |Cue { index, opens_episode, start }| {
             let step: &Step = &steps[index];
+            let aiming = if step.target == Target::Same { schedule::last_aimed(&steps[..index]) } else { Some(step) };
             let inject =
                 async |aimed: Aimed, source: Option<(usize, &Event)>, [planned, actual]: [BTreeSet<usize>; 2]| {
                     let played = aimed.played(step, &self.cluster);
@@ -196,6 +197,7 @@ impl<'a> Player<'a> {
                         played,
                         roles,
                         ranks: aimed.hit.iter().filter_map(|node| self.cluster.rank_of(node)).collect(),
+                        is_of_all: aiming.is_some_and(|step| step.target == Target::All),
                         took_effect: false,
                         began,
                         healed: None,

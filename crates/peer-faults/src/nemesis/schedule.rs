@@ -167,6 +167,11 @@ impl Schedule {
     }
 }
 
+/// Returns the step whose target a further step means by `same node`.
+pub(super) fn last_aimed(steps: &[Step]) -> Option<&Step> {
+    steps.iter().rfind(|step| step.trigger.is_none() && step.target != Target::Same)
+}
+
 /// Lists faults for a message: `` `a`, `b` and `c` ``. A long list keeps only its last entries.
 pub(super) fn listed(faults: impl IntoIterator<Item: fmt::Display>) -> String {
     const SHOWN: usize = 6;

@@ -170,7 +170,9 @@ impl Search {
     /// Returns the most promising part, and how often it has been probed.
     fn next_probe(&self) -> Option<(Part, usize)> {
         let tried = self.parts().into_iter().map(|part| (self.probed.get(&part).copied().unwrap_or(0), part));
-        let open = tried.filter(|(tries, part)| *tries < PROBES.len() && part.size() < self.best.size());
+        // Usual clients are worth no further passes.
+        let most = |part: &Part| if part.steps == self.best.steps { 1 } else { PROBES.len() };
+        let open = tried.filter(|(tries, part)| *tries < most(part) && part.size() < self.best.size());
         open.min_by_key(|(tries, part)| self.cost(part, PROBES[*tries])).map(|(tries, part)| (part, tries))
     }
 

@@ -184,7 +184,9 @@ impl Rounds<'_> {
         if ran.verdict == TestVerdict::Interrupted {
             return self.stand_in(ran);
         }
-        let log = ran.trial.hunt.as_ref().map(|hunt| std::mem::take(&mut *hunt.log.lock()));
+        // The lines of a crash report are rare, but no events of a working server.
+        let has_crashed = matches!(ran.cause, Some(Cause::InNode(_) | Cause::Exit(_)));
+        let log = ran.trial.hunt.as_ref().filter(|_| !has_crashed).map(|hunt| std::mem::take(&mut *hunt.log.lock()));
         let injected = ran.trial.effective();
         let sightings = Sightings::of(log.unwrap_or_default(), &injected);
         self.guide.iter().for_each(|guide| guide.lock().learn(&sightings, &injected));
