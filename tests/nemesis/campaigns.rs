@@ -96,7 +96,7 @@ async fn a_campaign_learns_a_trigger_from_the_log() {
 }
 
 #[peer_test(weight = 2, timetrap = "off")]
-async fn an_interrupt_publishes_a_finding_before_the_other_runs_have_ended() {
+async fn an_interrupt_names_a_finding_that_is_still_being_shrunk() {
     for runner in BOTH {
         let folder = Folder::new();
         let run = start(campaign(runner, "1h", &folder), &["stuck_after_a_finding"], None);

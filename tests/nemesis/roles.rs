@@ -91,5 +91,5 @@ async fn a_role_that_is_never_found_is_a_warning() {
     run(&mut driven!("has_no_leader")).failed().says(&[&warning, "injected 5 of 5 faults"]);
     // This seed aims no fault at a role.
     let ran = run(driven!("has_no_leader").envs([("PEER_CAMPAIGN", "1ms"), ("PEER_SEED", "7")])).failed();
-    ran.says(&[&warning, "its faults: 1 kill, 1 pause, 1 slow 0.9"]);
+    ran.says(&[&warning, "its faults: 1 × kill, 1 × pause, 1 × slow 0.9"]);
 }

@@ -181,10 +181,10 @@ impl Campaign {
             self.meetings.iter().for_each(|meeting| *counts.entry(name(meeting)).or_default() += meeting.count);
             counts.into_iter().filter(|(name, _)| !name.is_empty())
         };
-        let kinds = Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} {fault}")));
+        let kinds = Vec::from_iter(by(|it| &it.fault).map(|(fault, count)| format!("{count} × {fault}")));
         let roles: String = by(|it| &it.role).map(|(role, count)| format!("; {count} hit `{role}`")).collect();
         let (events, triggered) = (by(|it| &it.event).count(), by(|it| &it.event).map(|it| it.1).sum::<usize>());
-        let events = (events > 0).then(|| format!("; {triggered} followed {}", counted(events, "different event")));
+        let events = (events > 0).then(|| format!("; {triggered} came from triggers on {}", counted(events, "event")));
         format!("its faults: {}{roles}{}", kinds.join(", "), events.unwrap_or_default())
     }
 

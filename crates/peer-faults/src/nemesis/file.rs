@@ -217,6 +217,9 @@ fn trigger(line: &[Word]) -> Result<Trigger, String> {
     let delay = match rest {
         [] => Duration::ZERO,
         ["after", delay @ ..] => time(&delay.join(" "))?,
+        _ if ["sync", "syncs", "fsync"].contains(&words[0]) => {
+            return Err("write `when syncing` or `when synced` before a pattern".to_owned());
+        }
         _ => {
             let rule = "put a text of several words in quotes; only a delay such as `after 30ms` may follow it";
             return Err(broken(rule, &rest.join(" ")));
@@ -550,6 +553,7 @@ mod tests {
             ("strobe_clock 1s 10ms 0 for 2s", "`every`", "every 10ms`"),
             ("strobe_clock 1s every 0s 0 for 2s", "the period", "years"),
             ("delay 8days 0 for 2s", "the duration", "7 days"),
+            ("kill it for 2s when sync a/*", "write `when syncing`", "a pattern"),
             ("repeat 0", "a whole number", "not `0`"),
             ("client_pace 0.5", "a whole number", "not `0.5`"),
             ("kill same node for 1s", "`same node` needs", "`when`"),

@@ -54,6 +54,7 @@ impl<'a> Roles<'a> {
             let known: String = self.names().map(|known| format!(", or write `{known}`")).collect();
             match role {
                 "it" => format!("`it` is the node of an event; add `when ..`, or write a rank{known}"),
+                "same" => format!("write `same node` for the node of the last fault{known}"),
                 _ => format!("there is no role `{role}`; add `.role(\"{role}\", ..)`{known}"),
             }
         })

@@ -303,7 +303,10 @@ impl Rounds<'_> {
                 (self.harness.report)(outcome, verdict.clone(), None);
                 return verdict;
             }
-            last => last.into_iter().for_each(|last| discard(last.outcome, attempting)),
+            last => {
+                lines.into_iter().for_each(|line| attempting.note(Note::Caveat(line)));
+                last.into_iter().for_each(|last| discard(last.outcome, attempting));
+            }
         }
         self.publish(state);
         TestVerdict::Failed

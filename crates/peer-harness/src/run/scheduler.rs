@@ -32,7 +32,7 @@ use crate::declare::Test;
 use crate::event::{Event, EventSink, Note, Summary, UnitKind};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::plan::{Branch, Item, reservation, shuffled, weight};
-use crate::running;
+use crate::{runner, running};
 
 /// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {
@@ -326,7 +326,15 @@ impl Scheduler<'_> {
             // A run that is not announced, such as a round of a campaign, still shows its nodes on SIGQUIT.
             let on_start =
                 |scope: &Scope| (running::set_attempt(&name, UnitKind::Test, scope), (run.on_start)(scope)).1;
-            attempt::run(test, &around, self.show(&name), self.cancel, Run { on_start: &on_start, ..run })
+            // Nextest keeps all output until the test ends, and a campaign may have thousands of further runs.
+            let is_hidden = self.options.campaign.is_some() && run.seed.is_some() && runner::is_nextest();
+            attempt::run(
+                test,
+                &around,
+                self.show(&name).filter(|_| !is_hidden),
+                self.cancel,
+                Run { on_start: &on_start, ..run },
+            )
         };
         let mut total = TestVerdict::Passed;
         for own_round in 1..=test.repeat.rounds {
