@@ -45,7 +45,9 @@ pub fn an_interrupt_leaves_the_summary(mut runner: Command) {
     says(text(directory.join("index.html")), &["the data is lost", &shrunk]);
     let (rerun, rate) = (result["rerun"].as_str().unwrap(), "this schedule failed in 10 of 10 runs");
     says(rerun, &["PEER_NEMESIS=", bundle.join("shrunk.txt").to_str().unwrap()]);
-    ran.says(&[&format!("rerun: {rerun}"), rate, "its faults: "]);
+    // After an interrupt, nextest shows the live lines, but not the report.
+    ran.says(&["which failed 10 of 10 runs", &format!("rerun: {rerun}"), "its faults: "]);
+    says(text(bundle.join("report.txt")), &[&format!("rerun: {rerun}\n  {rate}")]);
     says(text(bundle.join("regression.txt")), &[".schedule(r#\"", "kill ", rate]);
     let link = format!("{}/index.html", directory.file_name().unwrap().display());
     says(text(directory.join("../../index.html")), &[&link]);
