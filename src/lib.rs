@@ -52,7 +52,7 @@
 //! | get a PostgreSQL or Redis database | the module `servers` | `servers` |
 //! | partition the network | `Net` | `faults` |
 //! | cut the power, or fail syncs | `Disk` | `faults` |
-//! | make a wall clock jump or drift | `Clock` | `faults` |
+//! | skip time, or make a wall clock jump or drift | `Clock`, `Clocks` | `faults` |
 //! | crash a store at every sync | the module `exploration` | `faults` |
 //! | inject random faults, and check what clients saw | the modules `nemesis` and `history` | `faults` |
 //! | run nodes over ssh or in containers | [`Host`] | `hosts` |
@@ -94,7 +94,7 @@ pub use peer_runtime::{
     cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start, start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
-pub use peer_runtime::{Clock, Disk, Endpoint, FileLoss, PowerLoss};
+pub use peer_runtime::{Clock, Clocks, Disk, Endpoint, FileLoss, PowerLoss};
 #[cfg(all(unix, feature = "test"))]
 pub use peer_runtime::{TestWriter, at_end, test_name, test_options, test_writer};
 

@@ -168,7 +168,7 @@ fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) 
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 14] = [
+const WARNINGS: [&str; 15] = [
     "Exit",
     "Stop",
     "Crash",
@@ -183,6 +183,7 @@ const WARNINGS: [&str; 14] = [
     "Exploration",
     "Files",
     "Outdated",
+    "Clock",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

@@ -122,7 +122,7 @@ pub use api::options::{
 };
 pub use api::warning::Warning;
 pub use diag::state::PeerState;
-pub use origin::clock::Clock;
+pub use origin::clock::{Clock, Clocks};
 pub use origin::disk::Disk;
 pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
 pub use peer_base::util::name::random_name;

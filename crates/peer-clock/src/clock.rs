@@ -1,22 +1,19 @@
 //! The handle to a peer's clock. The clock persists across restarts.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use peer_base::util::mutex::Mutex;
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::{Filter, Service};
 
 use crate::formula::{Formula, nanos};
 use crate::interface::{FirstExec, Injected, Observer, Witness};
-use crate::os::page::Pages;
 use crate::os::time;
-use crate::readers::Readers;
-use crate::service;
 use crate::state::Shared;
+use crate::{escapes, open_timers, service, skip};
 
-/// Only one thread may change the clock at a time.
 pub struct Clock(Arc<Shared>);
 
 impl Clock {
@@ -25,35 +22,69 @@ impl Clock {
         if Filter::is_interruptible() {
             return Err(io::Error::new(io::ErrorKind::Unsupported, "it needs Linux 5.19 or later"));
         }
-        let clock = Self(Arc::new(Shared { readers: Readers::new(Pages::new()?), observer, state: Mutex::default() }));
+        let clock = Self(Shared::new(observer)?);
         clock.keep_only(&[]);
         Ok(clock)
     }
 
     /// Returns the service that must receive the system calls of a new process.
-    pub fn before_spawn(&self) -> io::Result<(Arc<dyn Service>, FirstExec)> {
+    pub fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
         service::start(Arc::clone(&self.0))
     }
 
-    /// Adds a fault to those in effect. Returns an error with the reason if the clock cannot have it.
+    /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the clock cannot have it.
     pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), String> {
-        let begin = || Injected { fault, at: Duration::from_nanos(time::monotonic().unsigned_abs()) };
+        let (_turn, before) = (self.0.turn.lock(), self.formula());
+        let begin = || Injected { fault, at: Duration::from_nanos((time::monotonic() + before.skipped) as u64) };
         fault.check()?;
         let mut injected = begin();
-        self.formula().with(injected).check(nanos(injected.at))?;
+        before.with(injected).check(time::monotonic())?;
         let with_fault = |formula: Formula| {
             injected = begin();
             formula.with(injected)
         };
         let is_strobe = |fault| matches!(fault, ClockFault::Strobe { .. });
-        self.0.change(with_fault, |earlier| !(is_strobe(earlier.fault) && is_strobe(fault)));
+        let stays = |earlier: &Injected| !(is_strobe(earlier.fault) && is_strobe(fault));
+        self.0.change(&mut self.0.state.lock(), with_fault, stays);
+        self.finish_change(!matches!(fault, ClockFault::Drift(_)));
         Ok((injected, self.0.readers.watch(injected)))
     }
 
-    /// Sets the clock to what it would be if it had had only these faults.
+    /// Sets the clock to what it would be if it had had only its skips and these faults.
     pub fn keep_only(&self, faults: &[Injected]) {
-        let formula = faults.iter().copied().fold(Formula::true_clock(time::base()), Formula::with);
-        self.0.change(|_| formula, |fault| faults.contains(fault));
+        let (_turn, before) = (self.0.turn.lock(), self.formula());
+        let healed = Formula { skipped: before.skipped, ..Formula::true_clock(time::base()) };
+        let formula = faults.iter().copied().fold(healed, Formula::with);
+        self.0.change(&mut self.0.state.lock(), |_| formula, |fault| faults.contains(fault));
+        self.finish_change(!before.is_true() || !formula.is_true());
+    }
+
+    fn finish_change(&self, is_jump: bool) {
+        let (Shared { errands, readers, state, .. }, formula) = (&*self.0, self.formula());
+        let processes = (is_jump && state.lock().has_cancellable).then(|| state.lock().members.processes());
+        if let Some(pid) = processes.and_then(|processes| open_timers::cancel(&processes, errands)) {
+            readers.pages.mark_read(true);
+            if formula.strobe != 0 {
+                errands.unfollowed(pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true));
+            }
+        }
+        errands.wait();
+    }
+
+    /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With `goes_on`, the time
+    /// passes in steps, for as long as that returns true.
+    pub fn skip(clocks: &[&Self], by: Duration, goes_on: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, String> {
+        let sorted: BTreeMap<_, _> = clocks.iter().map(|clock| (Arc::as_ptr(&clock.0), &*clock.0)).collect();
+        skip::skip(&Vec::from_iter(sorted.into_values()), by, goes_on)
+    }
+
+    /// Returns an error with the reason if the clock cannot skip so far.
+    pub fn check_skip(&self, by: Duration) -> Result<(), String> {
+        self.formula().after(nanos(by)).check(time::monotonic())
+    }
+
+    pub fn skipped(&self) -> Duration {
+        Duration::from_nanos(self.formula().skipped as u64)
     }
 
     /// Makes the answers of the witnesses final.
@@ -65,7 +96,7 @@ impl Clock {
         SystemTime::UNIX_EPOCH + Duration::from_nanos(self.formula().at(time::monotonic()).unsigned_abs())
     }
 
-    /// Returns the nanoseconds by which the clock is ahead at this moment, or `None` if it is and stays true.
+    /// Returns the nanoseconds by which its faults have put the wall clock ahead, or `None` if it has none.
     pub fn error(&self) -> Option<i64> {
         let (formula, now) = (self.formula(), time::monotonic());
         (!formula.is_true()).then(|| formula.error(now))

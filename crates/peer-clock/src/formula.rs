@@ -1,4 +1,4 @@
-//! A wall clock as a function of the monotonic clock. All times are nanoseconds.
+//! A node's clocks as functions of the machine's monotonic clock. All times are nanoseconds.
 //!
 //! The true wall clock is no usable base. On a machine whose vDSO falls back to system calls, each reading of it would
 //! be intercepted.
@@ -21,6 +21,8 @@ const ONE: i128 = 1 << 32;
 pub(crate) struct Formula {
     /// The true wall clock minus the monotonic clock.
     pub(crate) base: i64,
+    /// By how much the node's monotonic clock is ahead. The drift and the strobe count by that clock.
+    pub(crate) skipped: i64,
     /// The sum of all jumps, and of the drift before `drift_since`.
     pub(crate) offset: i64,
     /// The rate minus [`ONE`].
@@ -40,6 +42,12 @@ impl Formula {
         Self { base, ..Self::default() }
     }
 
+    /// Whether any clock of the node differs from that of the machine.
+    pub(crate) fn differs(&self) -> bool {
+        self.skipped != 0 || !self.is_true()
+    }
+
+    /// Whether the wall clock has no fault. Skipped time is none.
     pub(crate) fn is_true(&self) -> bool {
         (self.offset, self.drift, self.strobe) == (0, 0, 0)
     }
@@ -49,6 +57,7 @@ impl Formula {
         match fault {
             ClockFault::Advance(by) => Self { offset: self.offset.saturating_add(nanos(by)), ..self },
             ClockFault::SetBack(by) => Self { offset: self.offset.saturating_sub(nanos(by)), ..self },
+            ClockFault::Skip(by) => self.after(nanos(by)),
             ClockFault::Drift(rate) => {
                 let drift = ((rate - 1.0) * ONE as f64).round() as i64;
                 Self { offset: self.offset.saturating_add(self.drifted(now)), drift, drift_since: now, ..self }
@@ -59,45 +68,55 @@ impl Formula {
         }
     }
 
-    /// Fails if the clock is outside of the years that it can show.
+    pub(crate) fn after(self, skip: i64) -> Self {
+        Self { skipped: self.skipped.saturating_add(skip), ..self }
+    }
+
+    /// Fails if the clock is outside of the years that it can show, or would be so after healing.
     pub(crate) fn check(&self, now: i64) -> Result<(), String> {
+        let now = now.saturating_add(self.skipped);
         match self.steady(now) {
             ..0 => Err("the clock would be before the year 1970".to_owned()),
-            time if time >= LATEST - self.strobe => Err("the clock would be after the year 2199".to_owned()),
+            time if time >= LATEST - self.strobe || now >= LATEST - self.base => {
+                Err("the clock would be after the year 2199".to_owned())
+            }
             _ => Ok(()),
         }
     }
 
     /// Returns the time of the clock when the monotonic clock reads `now`.
     pub(crate) fn at(&self, now: i64) -> i64 {
+        let now = now + self.skipped;
         self.steady(now).saturating_add(if self.is_strobed(now) { self.strobe } else { 0 }).max(0)
     }
 
-    /// Returns by how much the clock is ahead of the true one.
+    /// Returns by how much the clock is ahead because of its faults.
     pub(crate) fn error(&self, now: i64) -> i64 {
-        self.at(now) - now - self.base
+        self.at(now) - now - self.skipped - self.base
     }
 
     /// Returns the first reading of the monotonic clock, from `now` on, at which this clock has reached `deadline`.
     pub(crate) fn reaches(&self, deadline: i64, now: i64) -> i64 {
+        let now = now + self.skipped;
         let [strobed, steady] = [deadline.saturating_sub(self.strobe), deadline].map(|time| {
             let left = i128::from(time) - i128::from(self.steady(now));
             let wait = (left.max(0) * ONE).unsigned_abs().div_ceil((ONE + i128::from(self.drift)).unsigned_abs());
             now.saturating_add(wait.try_into().unwrap_or(i64::MAX))
         });
         if self.strobe == 0 || self.is_strobed(strobed) {
-            return strobed;
+            return strobed - self.skipped;
         }
-        steady.min(strobed.saturating_add(self.period - (strobed - self.strobe_since) % self.period))
+        steady.min(strobed.saturating_add(self.period - (strobed - self.strobe_since) % self.period)) - self.skipped
     }
 
-    /// The time without the strobe.
+    /// The time without the strobe, when the node's monotonic clock reads `now`.
     fn steady(&self, now: i64) -> i64 {
         now.saturating_add(self.base).saturating_add(self.offset).saturating_add(self.drifted(now))
     }
 
     fn drifted(&self, now: i64) -> i64 {
-        (i128::from((now - self.drift_since).max(0)) * i128::from(self.drift)).div_euclid(ONE) as i64
+        let gain = i128::from((now - self.drift_since).max(0)) * i128::from(self.drift);
+        gain.div_euclid(ONE).try_into().unwrap_or(i64::MAX)
     }
 
     fn is_strobed(&self, now: i64) -> bool {
@@ -107,7 +126,7 @@ impl Formula {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use peer_report::facts::clock_fault::ClockFault::{Advance, Drift, SetBack, Strobe};
+    use peer_report::facts::clock_fault::ClockFault::{Advance, Drift, SetBack, Skip, Strobe};
 
     use super::*;
 
@@ -122,7 +141,7 @@ pub(crate) mod tests {
     /// The clocks after each pair of some faults.
     pub(crate) fn samples() -> impl Iterator<Item = Formula> {
         let strobes = [(70, 9), (5, 40)].map(|(by, period)| Strobe { by: NS(by), period: NS(period) });
-        let faults = [Advance(NS(50)), SetBack(NS(590)), Drift(0.5), Drift(3.0), strobes[0], strobes[1]];
+        let faults = [Advance(NS(50)), SetBack(NS(590)), Skip(NS(33)), Drift(0.5), Drift(3.0), strobes[0], strobes[1]];
         faults.into_iter().flat_map(move |first| faults.map(|second| after(&[first, second])))
     }
 
@@ -131,6 +150,7 @@ pub(crate) mod tests {
         assert_eq!(after(&[Advance(NS(50)), SetBack(NS(20))]).at(300), 1330);
         assert!(after(&[Advance(NS(50)), SetBack(NS(50))]).is_true());
         assert_eq!([200, 300].map(|now| after(&[Drift(2.0), Drift(0.5)]).at(now)), [1300, 1350]);
+        assert_eq!(after(&[Drift(2.0), Skip(NS(50))]).at(200), 1400);
         let strobe = after(&[Strobe { by: NS(500), period: NS(10) }]);
         assert_eq!([100, 109, 110, 120].map(|now| strobe.at(now)), [1600, 1609, 1110, 1620]);
     }

@@ -11,8 +11,16 @@ use tokio::sync::oneshot;
 pub enum Event {
     /// A process reads the true time.
     Missed { process: String, why: String },
-    /// A program makes a system call that does not follow the faults of the clock.
-    Unfollowed { program: String, call: &'static str },
+    /// A program uses something that does not follow the clock.
+    Unfollowed { program: String, escape: Escape },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Escape {
+    pub what: &'static str,
+    pub remedy: &'static str,
+    /// Whether the faults of the wall clock reveal it. A skip always does.
+    pub is_wall: bool,
 }
 
 pub type Observer = Box<dyn Fn(Event) + Send + Sync>;
@@ -23,9 +31,15 @@ pub type FirstExec = oneshot::Receiver<io::Result<()>>;
 /// Tells whether a process has read a wrong time, or has had a deadline on the clock, during a fault.
 pub type Witness = Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>;
 
-/// A fault, and the reading of the monotonic clock at which it began.
+/// A fault, and the reading of the node's monotonic clock at which it began.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Injected {
     pub fault: ClockFault,
     pub at: Duration,
+}
+
+impl Injected {
+    pub fn is_skip(&self) -> bool {
+        matches!(self.fault, ClockFault::Skip(_))
+    }
 }

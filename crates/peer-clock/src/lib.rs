@@ -1,15 +1,17 @@
-//! The wall clocks of the `peer` library. A clock belongs to an unmodified process and its descendants, and needs no root.
+//! The clocks of the `peer` library. A clock belongs to an unmodified process and its descendants, and needs no root.
 //!
 //! 1. A seccomp filter suspends each `execve`, and the tracer of `peer-inspect` follows that one call (`exec`).
 //! 2. Before its first instruction, the new program maps shared memory with the clock's `formula` and the code that
 //!    evaluates it (`os::page`). The clock symbols of its vDSO then lead to that code (`vdso`). A fork inherits both.
 //! 3. A fault is a store to the shared memory.
-//! 4. The filter also suspends the system calls that read the wall clock or have a deadline on it (`calls`). A thread
-//!    answers them by the node's clock (`waits`, `timers`).
+//! 4. The filter also suspends the system calls that read a clock or wait for a time (`calls`, `timeouts`). The clock
+//!    notes the deadline of a wait, and lets the kernel run it (`waits`). Nothing else tells when a wait has begun.
+//! 5. If the kernel would end a wait at the wrong time, the tracer changes that one call (`edits`). A timerfd is set
+//!    through a copy of its descriptor (`timers`, `open_timers`).
 //!
 //! `LD_PRELOAD` would miss static programs and Go. Replacing or hiding the vDSO in the auxiliary vector would miss
-//! rustix, which asks the kernel for that vector. The monotonic clock stays real, because changing it takes a permanent
-//! tracer that rewrites every time-out.
+//! rustix, which asks the kernel for that vector. `SECCOMP_RET_TRACE` would need a tracer on every process for ever,
+//! which excludes debuggers and LeakSanitizer.
 //!
 //! Use this crate only through `peer`: its own interface changes without notice.
 #![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
@@ -19,23 +21,41 @@ mod calls;
 #[cfg_attr(not(clocks), path = "none.rs")]
 mod clock;
 #[cfg(clocks)]
+mod edits;
+#[cfg(clocks)]
+mod errand;
+#[cfg(clocks)]
+mod escapes;
+#[cfg(clocks)]
 mod exec;
 #[cfg(clocks)]
 mod formula;
 mod interface;
 #[cfg(clocks)]
+mod members;
+#[cfg(clocks)]
+mod open_timers;
+#[cfg(clocks)]
 mod os;
+#[cfg(clocks)]
+mod pace;
 #[cfg(clocks)]
 mod readers;
 #[cfg(clocks)]
 mod service;
 #[cfg(clocks)]
+mod skip;
+#[cfg(clocks)]
 mod state;
 #[cfg(clocks)]
+mod timeouts;
+#[cfg(clocks)]
 mod timers;
+#[cfg(clocks)]
+mod unskipped;
 pub mod vdso;
 #[cfg(clocks)]
 mod waits;
 
 pub use clock::Clock;
-pub use interface::{Event, FirstExec, Injected, Observer, Witness};
+pub use interface::{Escape, Event, FirstExec, Injected, Observer, Witness};

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::Service;
@@ -17,11 +17,23 @@ impl Clock {
         Err(io::Error::new(io::ErrorKind::Unsupported, "it needs Linux with the GNU C library on x86-64"))
     }
 
-    pub fn before_spawn(&self) -> io::Result<(Arc<dyn Service>, FirstExec)> {
+    pub fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
         match self.0 {}
     }
 
     pub fn inject(&self, _: ClockFault) -> Result<(Injected, Witness), String> {
+        match self.0 {}
+    }
+
+    pub fn skip(_: &[&Self], _: Duration, _: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, String> {
+        Ok(Vec::new())
+    }
+
+    pub fn check_skip(&self, _: Duration) -> Result<(), String> {
+        match self.0 {}
+    }
+
+    pub fn skipped(&self) -> Duration {
         match self.0 {}
     }
 

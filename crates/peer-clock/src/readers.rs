@@ -20,12 +20,12 @@ impl Readers {
         Arc::new(Self { pages, unread: Mutex::default() })
     }
 
-    /// Publishes a formula, which contains the earlier faults for which `stays` is true.
+    /// Publishes a formula, which contains all skips, and the earlier faults for which `stays` is true.
     pub(crate) fn publish(&self, make: impl FnOnce() -> Formula, stays: impl Fn(&Injected) -> bool) -> Formula {
         let mut unread = self.unread.lock();
         self.collect(&mut unread);
         let formula = self.pages.publish(make);
-        unread.retain(|(fault, _)| stays(fault));
+        unread.retain(|(fault, _)| fault.is_skip() || stays(fault));
         formula
     }
 
@@ -47,8 +47,7 @@ impl Readers {
     }
 
     fn collect(&self, unread: &mut Vec<(Injected, Arc<AtomicBool>)>) {
-        if self.pages.was_read() {
-            unread.drain(..).for_each(|(_, is_read)| is_read.store(true, Ordering::Release));
-        }
+        let read = unread.extract_if(.., |(fault, _)| self.pages.was_read(!fault.is_skip()));
+        read.for_each(|(_, is_read)| is_read.store(true, Ordering::Release));
     }
 }

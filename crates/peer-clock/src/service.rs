@@ -1,141 +1,176 @@
-//! Answers the intercepted system calls of one start of a peer, on a thread of its own.
+//! Answers the intercepted system calls of one start of a peer.
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::Duration;
 
 use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::threads;
-use peer_inspect::{Execution, NewProgram, follow_exec};
+use peer_base::util::timeouts::debugged;
 use peer_seccomp::{Answer, Listener, Notification, Rule, Service};
-use rustix::io::Errno;
 use tokio::sync::oneshot;
 
 use crate::calls::{self, Reading, Request};
+use crate::exec::{self, Start};
 use crate::formula::Formula;
 use crate::interface::{Event, FirstExec};
 use crate::os::caller::Caller;
 use crate::os::time;
 use crate::state::{Shared, State};
-use crate::waits::Wait;
-use crate::{exec, timers};
+use crate::timeouts::{Limit, TimedCall};
+use crate::waits::{Need, Wait};
+use crate::{escapes, timers};
 
-pub(crate) fn start(clock: Arc<Shared>) -> io::Result<(Arc<dyn Service>, FirstExec)> {
-    let ((callers, inbox), (first_exec, result)) = (mpsc::channel(), oneshot::channel());
-    let server = Arc::new(Server {
-        clock: Arc::clone(&clock),
-        first_exec: Mutex::new(Some(first_exec)),
-        is_refused: false.into(),
-    });
-    threads::spawn("peer-clock", move || server.run(&inbox))?;
-    Ok((Arc::new(Forwarder { rules: calls::rules(), callers, clock }), result))
+/// `ERESTARTNOINTR` of the kernel: an interrupted call starts again, even after a signal handler.
+const RESTART_ALWAYS: i64 = -513;
+
+pub(crate) fn start(clock: Arc<Shared>) -> (Arc<dyn Service>, FirstExec) {
+    let (first_exec, result) = oneshot::channel();
+    (Arc::new(Server { rules: calls::rules(), clock, start: Arc::new(Mutex::new(Start::Awaited(first_exec))) }), result)
 }
 
-struct Forwarder {
+struct Server {
     rules: Vec<Rule>,
-    callers: mpsc::Sender<Caller>,
     clock: Arc<Shared>,
+    start: Arc<Mutex<Start>>,
 }
 
-impl Service for Forwarder {
+impl Service for Server {
     fn rules(&self) -> &[Rule] {
         &self.rules
     }
 
-    fn begin(&self, listener: &Listener) {
+    fn begin(&self, listener: &Arc<Listener>) {
         listener.receive_promptly();
+        self.clock.state.lock().listener = Arc::downgrade(listener);
     }
 
     fn receive(&self, listener: &Arc<Listener>, call: Notification) {
-        // The server receives until this sender is dropped.
-        let _ = self.callers.send(Caller { listener: Arc::clone(listener), call });
+        let caller = Caller { listener: Arc::clone(listener), call };
+        let request = calls::request(&caller);
+        // The answer is given under the lock, so that no change of the clock finds a wait that is still suspended.
+        let state = &mut *self.clock.state.lock();
+        let answer = self.serve(&caller, &request, state).unwrap_or_else(|error| {
+            self.report(&caller, &request, &state.formula, &error);
+            Some(Answer::Continue)
+        });
+        answer.inspect(|answer| caller.answer(*answer));
     }
 
     fn fail(&self, error: &io::Error) {
-        (self.clock.observer)(Event::Missed {
+        (self.clock.errands.observer)(Event::Missed {
             process: "its processes".to_owned(),
             why: format!("the seccomp listener has failed: {error}"),
         });
     }
 }
 
-struct Server {
-    clock: Arc<Shared>,
-    first_exec: Mutex<Option<oneshot::Sender<io::Result<()>>>>,
-    /// Whether the first `execve` could not be followed. The start then fails, and needs no warning about later ones.
-    is_refused: AtomicBool,
-}
-
 impl Server {
-    fn run(self: Arc<Self>, callers: &mpsc::Receiver<Caller>) {
-        let mut pause = Duration::MAX;
-        loop {
-            let received = callers.recv_timeout(pause);
-            let (state, now) = (&mut *self.clock.state.lock(), time::monotonic());
-            match received {
-                Ok(caller) => self.serve(&caller, state, now).unwrap_or_else(|error| self.give_up(&caller, &error)),
-                Err(RecvTimeoutError::Timeout) => {}
-                // The next start of the peer may have waits already.
-                Err(RecvTimeoutError::Disconnected) => return state.waits.retain(Wait::has_caller),
+    /// Returns `None` if the call is answered elsewhere.
+    fn serve(&self, caller: &Caller, request: &Request, state: &mut State) -> io::Result<Option<Answer>> {
+        let (pages, errands, tid) = (&self.clock.readers.pages, &self.clock.errands, caller.call.tid);
+        let (formula, now, thread) = (state.formula, time::monotonic(), state.members.note(tid));
+        let errand = || errands.begin(tid, Some(caller));
+        Ok(Some(match request {
+            Request::Exec => {
+                exec::follow(caller, errand(), &self.start);
+                return Ok(None);
             }
-            state.waits.retain_mut(|wait| wait.poll(now));
-            let next = state.waits.iter().map(Wait::next_look).min();
-            pause = next.map_or(Duration::MAX, |next| Duration::from_nanos(next.abs_diff(now)));
-        }
-    }
-
-    fn serve(self: &Arc<Self>, caller: &Caller, state: &mut State, now: i64) -> io::Result<()> {
-        let (pages, unfollowed) = (&self.clock.readers.pages, |call| self.clock.unfollowed(caller.pid(), call));
-        match calls::request(caller) {
-            Request::Exec => Arc::new(Exec { server: Arc::clone(self), caller: caller.clone() }).follow(),
-            Request::Pages => _ = caller.listener.answer_with_descriptor(&caller.call, pages, true),
-            Request::Read(reading) => {
-                if state.formula.error(now) != 0 {
-                    pages.mark_read();
+            Request::Pages => {
+                caller.listener.answer_with_descriptor(&caller.call, pages, true);
+                return Ok(None);
+            }
+            // The guard would keep the user's debugger away.
+            Request::InterruptingHandler if debugged().is_none() => {
+                let errand = errand();
+                peer_inspect::guard(caller.pid(), move || drop(errand));
+                return Ok(None);
+            }
+            Request::Trace(target) => {
+                let mut errand = errand();
+                peer_inspect::make_way(processes::of_thread(*target), tid, move |restarts| {
+                    errand.answer(if restarts { Answer::Value(RESTART_ALWAYS) } else { Answer::Continue });
+                });
+                return Ok(None);
+            }
+            Request::Read(Reading::Monotonic) if formula.skipped == 0 => Answer::Continue,
+            Request::Read(reading) if formula.differs() => {
+                pages.mark_read(formula.error(now) != 0 && !matches!(reading, Reading::Monotonic));
+                Answer::Value(read(caller, reading, &formula)?)
+            }
+            Request::Wait(timed) => {
+                let wait = match thread.wait.take().filter(|it| it.timed == *timed && peer_inspect::is_repeating(tid)) {
+                    Some(interrupted) => interrupted.resumed(Some(now)),
+                    None => Wait::read(caller, *timed, &formula, now)?,
+                };
+                let is_outdated = wait.length > 0 && std::mem::take(&mut thread.is_outdated);
+                match timed.spurious().filter(|_| is_outdated) {
+                    Some(result) => Answer::Value(result),
+                    None => return self.begin_wait(caller, wait, state, now),
                 }
-                caller.answer(Answer::Value(read(caller, &reading, &state.formula)?));
             }
-            Request::Wait { clock, deadline, futex } => {
-                let deadline = time::of_timespec(caller.read_timespec(deadline)?)? - time::lead_of(clock);
-                self.clock.has_deadline(&state.formula);
-                state.waits.push(Wait::new(caller.clone(), futex, deadline, &state.formula, now));
-            }
+            Request::Resume => match thread.wait.take().filter(|wait| wait.timed.args == caller.call.args) {
+                Some(wait) => return self.begin_wait(caller, wait.resumed(None), state, now),
+                None => Answer::Continue,
+            },
             Request::SetTimer if timers::may_be_wall(caller) => {
-                if state.timers.set(caller, &state.formula, now, unfollowed)? {
-                    self.clock.has_deadline(&state.formula);
-                    caller.answer(Answer::Value(0));
-                } else {
-                    caller.answer(Answer::Continue);
-                }
+                state.has_cancellable |= caller.call.args[1] as i32 & libc::TFD_TIMER_CANCEL_ON_SET != 0;
+                let unfollowed = |what| errands.unfollowed(tid, escapes::call(what, true));
+                let is_set = state.timers.set(caller, &formula, now, unfollowed)?;
+                pages.mark_read(is_set && !formula.is_true());
+                if is_set { Answer::Value(0) } else { Answer::Continue }
             }
-            Request::SetClock => caller.answer(Answer::Error(Errno::PERM)),
-            Request::Unfollowed(call) => {
-                unfollowed(call);
-                caller.answer(Answer::Continue);
+            Request::SetTimer if formula.skipped != 0 => {
+                timers::set_monotonic(caller, formula.skipped).map(|()| Answer::Value(0))?
             }
-            Request::SetTimer | Request::Unrelated => caller.answer(Answer::Continue),
-        }
-        Ok(())
+            Request::SetAlarm => state.alarms.note(caller, now).map(|()| Answer::Continue)?,
+            Request::SetClock => Answer::Error(rustix::io::Errno::PERM),
+            Request::Unfollowed(escape) => {
+                errands.unfollowed(tid, *escape);
+                Answer::Continue
+            }
+            Request::InterruptingHandler | Request::Read(_) | Request::SetTimer | Request::Unrelated => {
+                Answer::Continue
+            }
+        }))
     }
 
-    /// Leaves a call to the kernel, which reports an invalid argument by itself.
-    fn give_up(&self, caller: &Caller, error: &io::Error) {
-        let is_invalid =
-            error.kind() == io::ErrorKind::InvalidInput || Errno::from_io_error(error) == Some(Errno::FAULT);
-        if !is_invalid && caller.is_waiting() {
-            match calls::request(caller) {
-                _ if processes::is_exiting(caller.pid()) => {}
-                Request::SetTimer => self.clock.unfollowed(caller.pid(), timers::INACCESSIBLE),
-                _ => self.clock.missed(
-                    caller.pid(),
-                    format!("`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user: {error}"),
-                ),
-            }
+    fn begin_wait(&self, caller: &Caller, mut wait: Wait, state: &mut State, now: i64) -> io::Result<Option<Answer>> {
+        let (TimedCall { limit, timed_out, args: [word, _, value, ..], .. }, need) = (wait.timed, wait.need(now));
+        if wait.timed.is_wall() {
+            self.clock.readers.pages.mark_read(!state.formula.is_true());
         }
-        caller.answer(Answer::Continue);
+        match need {
+            Need::EndNow if matches!(limit, Limit::At(_)) => {
+                let has_changed = !wait.timed.is_sleep() && caller.read_word(word)? != value as u32;
+                return Ok(Some(Answer::Value(if has_changed { (-libc::EAGAIN).into() } else { timed_out })));
+            }
+            Need::Prolong => wait.prolong(self.clock.errands.begin(caller.call.tid, Some(caller))),
+            _ => {}
+        }
+        if need != Need::Nothing {
+            self.clock.plan(state, wait.due);
+        }
+        state.members.note(caller.call.tid).wait = Some(wait);
+        Ok((need != Need::Prolong).then_some(Answer::Continue))
+    }
+
+    /// Reports a call that is left to the kernel, unless that will refuse its arguments.
+    fn report(&self, caller: &Caller, request: &Request, formula: &Formula, error: &io::Error) {
+        let is_invalid = error.kind() == io::ErrorKind::InvalidInput
+            || matches!(error.raw_os_error(), Some(libc::EFAULT | libc::EBADF));
+        let (errands, tid) = (&self.clock.errands, caller.call.tid);
+        let is_wall = match request {
+            _ if is_invalid || !caller.is_waiting() => return,
+            Request::SetTimer => return errands.refused(tid, escapes::closed_timer(timers::may_be_wall(caller))),
+            Request::Wait(timed) => timed.is_wall(),
+            _ => matches!(request, Request::Read(_)),
+        };
+        if is_wall && !processes::is_exiting(caller.pid()) {
+            let why = "`peer` cannot access its memory, as after `PR_SET_DUMPABLE` or a change of user";
+            errands.missed(caller.pid(), format!("{why}: {error}; {}", escapes::PERMIT));
+        } else if formula.skipped != 0 {
+            errands.refused(tid, escapes::closed_wait(false));
+        }
     }
 }
 
@@ -148,6 +183,9 @@ fn read(caller: &Caller, reading: &Reading, formula: &Formula) -> io::Result<i64
         time::timespec(formula.at(time::read(base)).saturating_add(time::lead_of(clock)))
     };
     match reading {
+        Reading::Monotonic => {
+            caller.write(second, &time::timespec(time::read(first as i32) + formula.skipped)).map(|()| 0)
+        }
         Reading::ClockGettime => caller.write(second, &now(first as i32)).map(|()| 0),
         Reading::Gettimeofday => {
             let [seconds, nanos] = now(libc::CLOCK_REALTIME);
@@ -158,58 +196,5 @@ fn read(caller: &Caller, reading: &Reading, formula: &Formula) -> io::Result<i64
             let [seconds, _] = now(libc::CLOCK_REALTIME_COARSE);
             caller.write_unless_null(first, &[seconds]).map(|()| seconds)
         }
-    }
-}
-
-/// A suspended `execve`.
-struct Exec {
-    server: Arc<Server>,
-    caller: Caller,
-}
-
-impl Exec {
-    fn follow(self: Arc<Self>) {
-        let this = Arc::clone(&self);
-        let followed = follow_exec(self.caller.call.tid, self.clone(), move |error| this.refused(error));
-        followed.unwrap_or_else(|error| self.refused(error));
-    }
-
-    fn refused(&self, error: io::Error) {
-        if self.caller.is_waiting() && !self.server.is_refused.load(Ordering::Acquire) {
-            match self.server.first_exec.lock().take() {
-                Some(first_exec) => {
-                    self.server.is_refused.store(true, Ordering::Release);
-                    // The send fails if the spawn has timed out.
-                    let _ = first_exec.send(Err(error));
-                }
-                None => {
-                    let pid = self.caller.pid();
-                    let process = format!("{}, which `{}` (pid {pid}) executed,", self.program(), processes::name(pid));
-                    let why = format!("`peer` must trace it for a moment, but {error}");
-                    (self.server.clock.observer)(Event::Missed { process, why });
-                }
-            }
-        }
-        self.release();
-    }
-
-    fn program(&self) -> String {
-        let Notification { call, args, .. } = self.caller.call;
-        let path = self.caller.read_text(args[usize::from(call == Some(libc::SYS_execveat))]);
-        if path.is_empty() { "a program".to_owned() } else { format!("{path:?}") }
-    }
-}
-
-impl Execution for Exec {
-    fn release(&self) {
-        self.caller.answer(Answer::Continue);
-    }
-
-    fn prepare(&self, program: &mut NewProgram) {
-        if let Some(why) = exec::give_clock(program).err().filter(|_| !program.is_killed()) {
-            self.server.clock.missed(program.pid(), why);
-        }
-        // The send fails if the spawn has timed out.
-        let _ = self.server.first_exec.lock().take().map(|first_exec| first_exec.send(Ok(())));
     }
 }

@@ -1,58 +1,109 @@
 //! The state of one clock, which the test's requests and the node's system calls share.
 
-use std::sync::Arc;
+use std::io;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
+use peer_seccomp::Listener;
 
+use crate::errand::Errands;
+use crate::escapes;
 use crate::formula::Formula;
-use crate::interface::{Event, Injected, Observer};
+use crate::interface::{Injected, Observer};
+use crate::members::Members;
+use crate::os::page::Pages;
 use crate::os::time;
 use crate::readers::Readers;
-use crate::timers::{INACCESSIBLE, Timers};
-use crate::waits::Wait;
+use crate::timeouts::Limit;
+use crate::timers::Timers;
+use crate::unskipped::Alarms;
+use crate::waits::{Need, Wait};
 
 pub(crate) struct Shared {
     pub(crate) readers: Arc<Readers>,
-    pub(crate) observer: Observer,
+    pub(crate) errands: Arc<Errands>,
+    /// Held by the thread that freezes or changes the clock.
+    pub(crate) turn: Mutex<()>,
     pub(crate) state: Mutex<State>,
+    /// Wakes the thread that ends the waits.
+    bell: mpsc::SyncSender<()>,
 }
 
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) formula: Formula,
-    pub(crate) waits: Vec<Wait>,
+    pub(crate) members: Members,
     pub(crate) timers: Timers,
+    /// Whether a timerfd has ever asked to be cancelled by a jump.
+    pub(crate) has_cancellable: bool,
+    pub(crate) alarms: Alarms,
+    pub(crate) listener: Weak<Listener>,
+    /// When the thread that ends the waits wakes next.
+    planned: Option<i64>,
 }
 
 impl Shared {
-    /// Replaces the formula, and moves the deadlines of the node as a jump of a real clock does. `stays` selects
+    pub(crate) fn new(observer: Observer) -> io::Result<Arc<Self>> {
+        let ((bell, rings), readers) = (mpsc::sync_channel(1), Readers::new(Pages::new()?));
+        let (errands, (turn, state)) = (Errands::new(observer), Default::default());
+        let shared = Arc::new(Self { readers, errands, turn, state, bell });
+        let (clock, mut pause) = (Arc::downgrade(&shared), Duration::MAX);
+        threads::spawn("peer-clock", move || {
+            while rings.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
+                let next = clock.upgrade().and_then(|clock| clock.attend(&mut clock.state.lock(), false));
+                pause = next.map_or(Duration::MAX, |at| Duration::from_nanos((at - time::monotonic()).max(0) as u64));
+            }
+        })?;
+        Ok(shared)
+    }
+
+    /// Replaces the formula, and moves the deadlines of the node as a change of a real clock does. `stays` selects
     /// the earlier faults that the new formula contains.
-    pub(crate) fn change(&self, make: impl FnOnce(Formula) -> Formula, stays: impl Fn(&Injected) -> bool) {
-        let State { formula, waits, timers } = &mut *self.state.lock();
-        *formula = self.readers.publish(|| make(*formula), stays);
+    pub(crate) fn change(
+        &self,
+        state: &mut State,
+        make: impl FnOnce(Formula) -> Formula,
+        stays: impl Fn(&Injected) -> bool,
+    ) {
+        let State { formula, members, timers, .. } = state;
+        let before = std::mem::replace(formula, self.readers.publish(|| make(*formula), stays));
+        let (now, is_skip) = (time::monotonic(), formula.skipped != before.skipped);
+        if timers.follow(formula, now, |pid| self.errands.unfollowed(pid, escapes::closed_timer(true)))
+            || members.waits(|wait| wait.timed.is_wall()).next().is_some()
+        {
+            self.readers.pages.mark_read(!formula.is_true());
+        }
+        members.threads.values_mut().flat_map(|it| &mut it.wait).for_each(|wait| wait.follow(formula, now));
+        self.attend(state, is_skip);
+        let _ = self.bell.try_send(()); // It may have been rung already.
+    }
+
+    /// Makes sure that the waits are attended to at this time.
+    pub(crate) fn plan(&self, state: &mut State, at: i64) {
+        if state.planned.is_none_or(|planned| at < planned) {
+            state.planned = Some(at);
+            let _ = self.bell.try_send(()); // It may have been rung already.
+        }
+    }
+
+    /// Hands to the tracer the waits that need it now. Returns when the next one does.
+    fn attend(&self, state: &mut State, is_skip: bool) -> Option<i64> {
         let now = time::monotonic();
-        waits.retain(Wait::has_caller);
-        if timers.follow(formula, now, |pid| self.unfollowed(pid, INACCESSIBLE)) || !waits.is_empty() {
-            self.has_deadline(formula);
+        let is_urgent = |wait: &Wait| match wait.need(now) {
+            // After a signal or a pause, the call would go on with the kernel's own remaining time.
+            Need::EndAt(_) => is_skip && matches!(wait.timed.limit, Limit::Countdown(_)),
+            need => need != Need::Nothing,
+        };
+        for (tid, wait) in state.members.waits(is_urgent) {
+            let errand = self.errands.begin(tid, None);
+            if wait.need(now) == Need::Prolong { wait.prolong(errand) } else { wait.shorten(errand, now) }
         }
-        waits.iter_mut().for_each(|wait| wait.follow(formula, now));
-        waits.retain_mut(|wait| wait.poll(now));
-    }
-
-    /// Notes that a process has a deadline on the clock, which counts as a read.
-    pub(crate) fn has_deadline(&self, formula: &Formula) {
-        if !formula.is_true() {
-            self.readers.pages.mark_read();
-        }
-    }
-
-    pub(crate) fn missed(&self, pid: u32, why: String) {
-        (self.observer)(Event::Missed { process: format!("the process `{}` (pid {pid})", processes::name(pid)), why });
-    }
-
-    pub(crate) fn unfollowed(&self, pid: u32, call: &'static str) {
-        (self.observer)(Event::Unfollowed { program: processes::name(pid), call });
+        let waits = state.members.threads.values().flat_map(|thread| &thread.wait);
+        state.planned = waits.filter(|wait| matches!(wait.need(now), Need::EndAt(_))).map(|wait| wait.due).min();
+        state.planned
     }
 }
 

@@ -1,4 +1,4 @@
-//! Sets a node's timerfds so that they expire by its clock, and sets them again when that clock changes.
+//! Sets a node's absolute timerfds so that they expire by its clock, and sets them again when that clock changes.
 //!
 //! No copy of a descriptor is kept, because a timer that the program has closed would then stay in its epoll set.
 
@@ -10,15 +10,11 @@ use peer_base::os::processes::{self, Seen};
 use peer_base::os::procfs::{Fields, Proc};
 use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use crate::calls::is_wall;
 use crate::formula::{Formula, SECOND};
 use crate::os::caller::Caller;
-use crate::os::time::{self, Timespec};
+use crate::os::time::{self, Timespec, is_wall};
 
-/// Names a timer that cannot be set. Docker, for example, refuses `pidfd_getfd` by default.
-pub(crate) const INACCESSIBLE: &str = "a timerfd that `peer` cannot access";
-
-/// The timers that have not expired yet, by process and descriptor.
+/// The wall-clock timers that have not expired yet, by process and descriptor.
 #[derive(Default)]
 pub(crate) struct Timers(HashMap<(u32, RawFd), Timer>);
 
@@ -40,6 +36,15 @@ pub(crate) fn may_be_wall(caller: &Caller) -> bool {
     }
 }
 
+/// Performs a call of `timerfd_settime` with a time on a monotonic clock that is ahead by `skipped`.
+pub(crate) fn set_monotonic(caller: &Caller, skipped: i64) -> io::Result<()> {
+    let [fd, flags, new, old, ..] = caller.call.args;
+    let (interval, deadline) = (caller.read_pair(new)?, caller.read_time(new + size_of::<Timespec>() as u64, 1)?);
+    let setting = [interval, time::timespec((deadline - skipped).max(deadline.min(1)))];
+    let previous = time::set_timer(&copy(caller.pid(), fd as RawFd)?, flags as i32, setting)?;
+    caller.write_unless_null(old, previous.as_flattened())
+}
+
 impl Timers {
     /// Performs a call of `timerfd_settime` with an absolute time. Calls `unfollowed` if a part of the
     /// setting will not follow the clock. Returns false if the call stops the timer, which the kernel must do.
@@ -51,8 +56,8 @@ impl Timers {
         unfollowed: impl FnOnce(&'static str),
     ) -> io::Result<bool> {
         let ([fd, flags, new, old, ..], pid) = (caller.call.args, caller.pid());
-        let (fd, flags, interval) = (fd as RawFd, flags as i32, caller.read_timespec(new)?);
-        let deadline = time::of_timespec(caller.read_timespec(new + size_of::<Timespec>() as u64)?)?;
+        let (fd, flags, interval) = (fd as RawFd, flags as i32, caller.read_pair(new)?);
+        let deadline = caller.read_time(new + size_of::<Timespec>() as u64, 1)?;
         self.0.retain(|key, timer| *key != (pid, fd) && timer.due > now);
         if deadline == 0 {
             return Ok(false);
@@ -60,12 +65,14 @@ impl Timers {
         let mut timer = Timer { started: started(pid), flags, interval, deadline, due: now };
         caller.write_unless_null(old, timer.arm(&copy(pid, fd)?, clock, now)?.as_flattened())?;
         self.0.insert((pid, fd), timer);
-        if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 {
-            unfollowed("`timerfd_settime` with `TFD_TIMER_CANCEL_ON_SET`");
-        } else if interval != [0; 2] {
+        if interval != [0; 2] {
             unfollowed("`timerfd_settime` with an interval");
         }
         Ok(true)
+    }
+
+    pub(crate) fn dues(&self) -> impl Iterator<Item = i64> {
+        self.0.values().map(|timer| timer.due)
     }
 
     /// Moves the timers after a change of the clock. Returns whether there were any. Calls `lost` with each process whose
@@ -107,7 +114,7 @@ impl Timer {
     }
 }
 
-fn has_wall_clock(info: &Fields) -> bool {
+pub(crate) fn has_wall_clock(info: &Fields) -> bool {
     info.number("clockid").is_some_and(|clock| is_wall(clock as i32))
 }
 
@@ -115,6 +122,6 @@ fn started(pid: u32) -> Option<u64> {
     Seen::read(pid).map(|process| process.started)
 }
 
-fn copy(pid: u32, fd: RawFd) -> io::Result<OwnedFd> {
+pub(crate) fn copy(pid: u32, fd: RawFd) -> io::Result<OwnedFd> {
     Ok(pidfd_getfd(pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?, fd, PidfdGetfdFlags::empty())?)
 }

@@ -1,89 +1,121 @@
-//! Ends the waits that have a deadline on the wall clock.
+//! Makes a timed wait end by the node's clock.
 //!
-//! The kernel would compare such a deadline with the true clock, so a program would hang if its clock is ahead, and spin
-//! if it is behind. A seccomp listener cannot change the arguments of a call. So the call stays suspended, and this
-//! module polls its futex word. To the program, that looks like a thread that was delayed on its way into the kernel.
+//! The clock only notes when a wait begins, and the kernel runs it and delivers its wake-up. The tracer is needed only
+//! if the kernel would end the wait at another time than the node's clock.
 
-use peer_seccomp::Answer;
-use rustix::io::Errno;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use crate::formula::{Formula, SECOND};
+use peer_inspect::edit_calls;
+
+use crate::edits::{Prolong, Shorten};
+use crate::errand::Errand;
+use crate::formula::Formula;
 use crate::os::caller::Caller;
-
-/// The time between two looks at a wait is a part of its age, within these limits.
-const SHORTEST_PAUSE: i64 = SECOND / 50_000;
-const LONGEST_PAUSE: i64 = SECOND / 100;
-const PART_OF_AGE: i64 = 8;
-/// The time between two looks for a signal, which are more expensive.
-const SIGNAL_PAUSE: i64 = SECOND / 50;
-/// A futex wait ends after this time as if it was woken, which futex(2) allows. It may have missed a wake-up that left
-/// the word unchanged.
-const LONGEST_FUTEX: i64 = SECOND;
-/// `ERESTARTNOHAND` of the kernel: the call fails with `EINTR` if a signal handler runs, and otherwise starts again.
-const RESTART: Errno = Errno::from_raw_os_error(514);
+use crate::os::time;
+use crate::timeouts::{Limit, TimedCall};
 
 pub(crate) struct Wait {
-    caller: Caller,
-    /// The address of the word, and the value that it has while the wait lasts. `None` for a sleep.
-    futex: Option<(u64, u32)>,
-    /// The deadline on the node's clock. All other times are those of the monotonic clock.
+    pub(crate) timed: TimedCall,
+    /// The deadline on the node's wall clock or monotonic clock. The other times are on the machine's monotonic clock.
     deadline: i64,
-    due: i64,
-    since: i64,
-    next_look: i64,
-    next_signal_look: i64,
+    pub(crate) due: i64,
+    /// The time that the wait was to take when it began.
+    pub(crate) length: i64,
+    /// When the kernel ends the wait, unless it is prolonged.
+    kernel_end: i64,
+    is_prolonged: bool,
+    is_ending: Arc<AtomicBool>,
+}
+
+/// What must be done so that a wait ends when it is due.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Need {
+    Nothing,
+    EndNow,
+    EndAt(i64),
+    Prolong,
 }
 
 impl Wait {
-    pub(crate) fn new(caller: Caller, futex: Option<(u64, u32)>, deadline: i64, clock: &Formula, now: i64) -> Self {
-        let due = clock.reaches(deadline, now);
-        Self { caller, futex, deadline, due, since: now, next_look: now, next_signal_look: now + SIGNAL_PAUSE }
+    pub(crate) fn read(caller: &Caller, timed: TimedCall, clock: &Formula, now: i64) -> io::Result<Self> {
+        let limit = match timed.limit {
+            Limit::Millis => i64::from(timed.operand as i32) * 1_000_000,
+            Limit::After => caller.read_time(timed.operand, 1)?,
+            Limit::Countdown(unit) => caller.read_time(timed.operand, unit)?,
+            Limit::At(id) => caller.read_time(timed.operand, 1)? - time::lead_of(id),
+        };
+        Ok(Self::new(timed, limit, clock, now))
+    }
+
+    fn new(timed: TimedCall, limit: i64, clock: &Formula, now: i64) -> Self {
+        let (deadline, kernel_end) = match timed.limit {
+            Limit::At(_) => (limit, limit - if timed.is_wall() { clock.base } else { 0 }),
+            _ => (limit.saturating_add(now + clock.skipped), limit.saturating_add(now)),
+        };
+        let (due, length, is_prolonged, is_ending) = Default::default();
+        let mut wait = Self { timed, deadline, due, length, kernel_end, is_prolonged, is_ending };
+        wait.follow(clock, now);
+        Self { length: wait.due.saturating_sub(now), ..wait }
+    }
+
+    /// Returns the wait after the kernel has resumed its call, or after the tracer has `repeated` it at that time.
+    pub(crate) fn resumed(self, repeated: Option<i64>) -> Self {
+        let kernel_end = repeated.map_or(self.kernel_end, |now| now.saturating_add(self.length));
+        Self { kernel_end, is_prolonged: false, is_ending: Arc::default(), ..self }
     }
 
     /// Moves the end of the wait after a change of the clock.
     pub(crate) fn follow(&mut self, clock: &Formula, now: i64) {
-        (self.due, self.next_look) = (clock.reaches(self.deadline, now), now);
+        self.due = if self.timed.is_wall() { clock.reaches(self.deadline, now) } else { self.deadline - clock.skipped };
     }
 
-    pub(crate) fn has_caller(&self) -> bool {
-        self.caller.is_waiting()
+    pub(crate) fn need(&self, now: i64) -> Need {
+        let (due, kernel_end) = (self.due.max(now), self.kernel_end.max(now));
+        match self.is_prolonged || due < kernel_end {
+            _ if self.is_ending.load(SeqCst) => Need::Nothing,
+            true if due == now => Need::EndNow,
+            true => Need::EndAt(due),
+            false if due > kernel_end && self.timed.is_wall() => Need::Prolong,
+            false => Need::Nothing,
+        }
     }
 
-    pub(crate) fn next_look(&self) -> i64 {
-        self.next_look
+    pub(crate) fn shorten(&self, errand: Errand, now: i64) {
+        self.is_ending.store(self.due <= now, SeqCst);
+        let (timed, ticket, due) = (self.timed, Arc::downgrade(&self.is_ending), self.due);
+        edit_calls(errand.tid, Box::new(Shorten { errand, timed, ticket, due }));
     }
 
-    /// Answers the call if the wait is over. Returns whether the wait goes on.
-    pub(crate) fn poll(&mut self, now: i64) -> bool {
-        if now < self.next_look {
-            return true;
-        }
-        let pause = ((now - self.since) / PART_OF_AGE).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
-        // Rounding lets all old waits share one wake-up.
-        self.next_look = self.due.min((now / pause + 1) * pause);
-        self.outcome(now).inspect(|answer| self.caller.answer(*answer)).is_none()
+    pub(crate) fn prolong(&mut self, errand: Errand) {
+        self.is_prolonged = true;
+        let (timed, ticket) = (self.timed, Arc::downgrade(&self.is_ending));
+        edit_calls(errand.tid, Box::new(Prolong { errand: Some(errand), timed, ticket, is_replaced: false }));
     }
+}
 
-    fn outcome(&mut self, now: i64) -> Option<Answer> {
-        if let Some((address, expected)) = self.futex {
-            match self.caller.read_word(address) {
-                Ok(word) if word == expected => {}
-                Ok(_) if now == self.since => return Some(Answer::Error(Errno::AGAIN)),
-                // The kernel reports an invalid address.
-                Err(_) if now == self.since => return Some(Answer::Continue),
-                _ => return Some(Answer::Value(0)),
-            }
-        }
-        if now >= self.due {
-            return Some(if self.futex.is_some() { Answer::Error(Errno::TIMEDOUT) } else { Answer::Value(0) });
-        }
-        if now < self.next_signal_look {
-            return None;
-        }
-        self.next_signal_look = now + SIGNAL_PAUSE;
-        if self.caller.is_signalled() || !self.has_caller() {
-            return Some(Answer::Error(RESTART));
-        }
-        (self.futex.is_some() && now - self.since > LONGEST_FUTEX).then_some(Answer::Value(0))
+#[cfg(test)]
+mod tests {
+    use super::Need::*;
+    use super::*;
+
+    #[test]
+    fn the_kernel_keeps_a_wait_until_the_clock_differs() {
+        let clock = |skipped, offset| Formula { skipped, offset, ..Formula::true_clock(1000) };
+        let sleep = |id, flags| TimedCall::decode(libc::SYS_clock_nanosleep, [id, flags, 8, 0, 0, 0]).unwrap();
+        // A relative, a monotonic and a wall-clock sleep from 10 to 110, and what they need at 40.
+        let needs = |later: Formula| {
+            [(sleep(1, 0), 100), (sleep(1, 1), 110), (sleep(0, 1), 1110)].map(|(timed, limit)| {
+                let mut wait = Wait::new(timed, limit, &clock(0, 0), 10);
+                wait.follow(&later, 40);
+                wait.need(40)
+            })
+        };
+        assert_eq!(needs(clock(0, 0)), [Nothing, Nothing, Nothing]);
+        assert_eq!(needs(clock(69, 0)), [41; 3].map(EndAt));
+        assert_eq!(needs(clock(70, 0)), [EndNow, EndNow, EndNow]);
+        assert_eq!(needs(clock(0, -5)), [Nothing, Nothing, Need::Prolong]);
+        assert_eq!(Wait::new(sleep(1, 0), 100, &clock(500, 0), 10).need(10), Nothing);
     }
 }

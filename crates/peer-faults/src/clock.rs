@@ -9,16 +9,19 @@ use std::time::{Duration, SystemTime};
 
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
+use peer_base::util::threads;
 use peer_clock::{Clock, FirstExec, Injected};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
 use peer_runtime::api::owner::{Owner, PeerEvent};
 use peer_runtime::diag::caveat::{Caveat, Doubt};
 use peer_runtime::diag::fault_band::FaultBand;
-use peer_runtime::faults::clock::WallClock;
+use peer_runtime::faults::clock::{Passage, WallClock};
+use peer_runtime::faults::device::Answer;
 use peer_seccomp::Service;
+use tokio::sync::oneshot;
 
-use self::escapes::Escapes;
+use self::escapes::{Change, Escapes};
 
 pub(crate) struct NodeClock {
     id: NodeId,
@@ -52,22 +55,22 @@ impl NodeClock {
         (clock as &dyn Any).downcast_ref().expect("this module creates all clocks")
     }
 
-    pub(crate) fn before_spawn(&self) -> io::Result<(Arc<dyn Service>, FirstExec)> {
+    pub(crate) fn before_spawn(&self) -> (Arc<dyn Service>, FirstExec) {
         self.escapes.lock().restarted();
         self.clock.before_spawn()
     }
 
     pub(crate) fn begin(&self, operation: &str, fault: ClockFault) -> Result<Arc<ActiveFault>, Error> {
-        self.check(operation)?;
+        self.check_before_change(operation)?;
         let mut active = self.active.lock();
         let name = &self.id.name;
         // The band begins first, so that no consequence of the fault seems to precede it.
         let text = format!("{}: {fault}", self.id.shown());
-        let band = FaultBand::begin(&text, vec![name.to_string()]);
+        let band = band(&text, &[self]);
         let (injected, witness) =
             self.clock.inject(fault).map_err(|why| Error::new(ErrorKind::BadOption, operation, why))?;
         let unread = Caveat::unless(Doubt::ClockNotRead(text), witness);
-        self.escapes.lock().fault_began();
+        self.escapes.lock().changed(Change::WallClock);
         self.owner.event(name, PeerEvent::Band(&band));
         self.note(&fault.to_string());
         self.owner.event(name, PeerEvent::Caveat(unread.clone()));
@@ -88,6 +91,15 @@ impl NodeClock {
         self.check("heal")
     }
 
+    pub(crate) fn was_changed(&self) -> bool {
+        self.escapes.lock().change.is_some()
+    }
+
+    /// The test also gets a warning, in case it ignores the error.
+    fn check_before_change(&self, operation: &str) -> Result<(), Error> {
+        self.check(operation).inspect_err(|_| self.escapes.lock().changed(Change::WallClock))
+    }
+
     fn check(&self, operation: &str) -> Result<(), Error> {
         self.escapes.lock().check().map_err(|what| Error::new(ErrorKind::Io, operation, what))
     }
@@ -95,7 +107,8 @@ impl NodeClock {
     /// Adds a line to the node's console, where the times in its own lines now jump.
     fn note(&self, change: &str) {
         let rounded = |error: i64| Duration::from_millis((error.unsigned_abs() + 500_000) / 1_000_000);
-        let state = match self.clock.error() {
+        let skipped = Some(self.clock.skipped().as_nanos() as i64).filter(|skipped| *skipped > 0);
+        let state = match self.clock.error().into_iter().chain(skipped).reduce(i64::saturating_add) {
             None => "now shows the true time".to_owned(),
             Some(error) if rounded(error).is_zero() => "begins to leave the true time".to_owned(),
             Some(error) => {
@@ -106,7 +119,59 @@ impl NodeClock {
     }
 }
 
+fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
+    let (nodes, lists) =
+        clocks.iter().map(|it| (it.id.name.to_string(), Arc::clone(&it.escapes.lock().raised))).unzip();
+    FaultBand::of_clocks(text, nodes, lists)
+}
+
+/// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed it.
+pub(crate) async fn skip(all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Result<(FaultBand, Caveat), Error> {
+    let failed = |why: String| Error::new(ErrorKind::Io, passage.operation(), why);
+    let (sender, result) = oneshot::channel();
+    let run = move || {
+        let clocks = Vec::from_iter(all.iter().map(|clock| NodeClock::of(&**clock)));
+        let skipped = skip_blocking(&clocks, passage, &|| !sender.is_closed());
+        let _ = sender.send(skipped); // The caller may have been dropped.
+    };
+    threads::spawn("peer-skip", run).map_err(|error| failed(error.to_string()))?;
+    result.await.map_err(|error| failed(error.to_string()))?
+}
+
+fn skip_blocking(
+    nodes: &[&NodeClock],
+    passage: Passage,
+    goes_on: &dyn Fn() -> bool,
+) -> Result<(FaultBand, Caveat), Error> {
+    let (operation, Passage { time, is_stepped }) = (passage.operation(), passage);
+    let refused = |why| Error::new(ErrorKind::BadOption, operation, why);
+    for node in nodes {
+        let checked = node.check_before_change(operation).and_then(|()| node.clock.check_skip(time).map_err(refused));
+        checked.map_err(|error| error.on(node.id.name.to_string()))?;
+    }
+    let what = format!("{}{}", ClockFault::Skip(time), if is_stepped { " in steps" } else { "" });
+    let text = format!("{}: {what}", Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", "));
+    // A node may crash during the skip, and the report must then have the band.
+    let (band, mut owners) = (band(&text, nodes), nodes.to_vec());
+    owners.dedup_by(|one, other| Arc::ptr_eq(&one.owner, &other.owner));
+    owners.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
+    nodes.iter().for_each(|node| node.escapes.lock().changed(Change::AllClocks));
+    let skipped =
+        Clock::skip(&Vec::from_iter(nodes.iter().map(|node| &node.clock)), time, is_stepped.then_some(goes_on));
+    band.end();
+    let witnesses = skipped.map_err(refused)?;
+    nodes.iter().for_each(|node| node.note(&what));
+    let unread =
+        Caveat::unless(Doubt::SkipNotRead(text), move || witnesses.is_empty() || witnesses.iter().any(|it| it()));
+    owners.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Caveat(unread.clone())));
+    Ok((band, unread))
+}
+
 impl WallClock for NodeClock {
+    fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>> {
+        Box::pin(async move { skip(all, passage).await.map(drop) })
+    }
+
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {
         let (was_wrong, begun) = (self.clock.error().is_some(), self.begin(operation, fault)?);
         // A jump that undoes the others is a healing, which needs no reader.

@@ -6,6 +6,7 @@ use peer_runtime::diag::caveat::Doubt;
 use peer_runtime::origin::Peer;
 use peer_runtime::scope::{self, Scope};
 
+use super::clock::NodeClock;
 use super::network::Net;
 
 /// Heals the network and the peers of the current scope. Leaves the peers of its groups alone, which other tests share.
@@ -28,7 +29,7 @@ async fn heal(peer: Peer, scope: Scope) -> Result<(), Error> {
     if peer.handle.has_disk() {
         peer.disk().heal_io().await?;
     }
-    if peer.handle.has_clock() {
+    if peer.clock().device("heal").is_ok_and(|clock| NodeClock::of(&**clock).was_changed()) {
         peer.clock().heal().await?;
     }
     if peer.handle.current().life.was_killed() {

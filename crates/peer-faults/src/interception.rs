@@ -27,8 +27,7 @@ pub(crate) async fn intercept(
     if let Some(disk) = disk {
         services.push(disk::before_spawn(disk).await?);
     }
-    let (of_clock, first_exec) =
-        clock.map(|clock| NodeClock::of(clock).before_spawn()).transpose().map_err(failed)?.unzip();
+    let (of_clock, first_exec) = clock.map(|clock| NodeClock::of(clock).before_spawn()).unzip();
     services.extend(of_clock);
     let interception = Interception::open(services).map_err(failed)?;
     request.intercept = Some(interception.request.clone());

@@ -14,7 +14,7 @@
 //! graph.
 //!
 //! Inspection needs the `stacks` feature, and Linux with glibc on x86-64 or AArch64. In all other builds, the same
-//! interface returns empty results, and only [`Elf`] works. The feature `tracer` alone provides `follow_exec`, on x86-64.
+//! interface returns empty results, and only [`Elf`] works. The feature `tracer` alone provides what clocks need, on x86-64.
 
 mod crash_watch;
 mod elf;
@@ -34,7 +34,9 @@ pub use none::{
     place_of_main, replies,
 };
 #[cfg(exec)]
-pub use os::tracer::{Execution, NewProgram, follow_exec};
+pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
+#[cfg(exec)]
+pub use os::tracer::{Editor, Execution, Moment, NewProgram, SystemCall, is_stopped};
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;

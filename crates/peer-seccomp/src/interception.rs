@@ -28,7 +28,7 @@ pub trait Service: Send + Sync {
     fn rules(&self) -> &[Rule];
 
     /// Learns of a new listener, before its first system call.
-    fn begin(&self, _: &Listener) {}
+    fn begin(&self, _: &Arc<Listener>) {}
 
     /// Takes a suspended system call. This must do nothing slow, because a signal can interrupt the next system call
     /// until the calling thread has received it.

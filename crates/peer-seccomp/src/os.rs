@@ -5,8 +5,9 @@ use std::ffi::c_long;
 use std::io;
 use std::mem::offset_of;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use libc::{BPF_JEQ, BPF_JSET, seccomp_data, sock_filter};
+use libc::{BPF_JEQ, seccomp_data, sock_filter};
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::ioctl::{Opcode, opcode};
@@ -32,8 +33,16 @@ const SET_FLAGS: Opcode = opcode::write::<u64>(b'!', 4);
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Rule {
     call: c_long,
-    /// Each has the index of a 32-bit word of the arguments, the comparison, and its operand.
-    conditions: [Option<(usize, u32, u32)>; 2],
+    conditions: [Option<Condition>; 2],
+}
+
+/// Compares some bits of a 32-bit word of the arguments with a value.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Condition {
+    word: usize,
+    mask: u32,
+    value: u32,
+    is_equal: bool,
 }
 
 impl Rule {
@@ -42,28 +51,36 @@ impl Rule {
     }
 
     pub const fn any_bit(call: c_long, argument: usize, mask: u32) -> Self {
-        Self::always(call).and(2 * argument, BPF_JSET, mask)
+        Self::always(call).unless_zero(2 * argument, mask)
     }
 
     /// Limits the rule to calls in which an argument has this value.
     pub const fn when(self, argument: usize, value: u32) -> Self {
-        self.and(2 * argument, BPF_JEQ, value)
+        self.when_bits(argument, u32::MAX, value)
+    }
+
+    /// Limits the rule to calls in which the bits `mask` of an argument have this value.
+    pub const fn when_bits(self, argument: usize, mask: u32, value: u32) -> Self {
+        self.and(Condition { word: 2 * argument, mask, value, is_equal: true })
     }
 
     /// Returns the rules that together limit this rule to calls in which a 64-bit argument is not zero.
     pub const fn unless_null(self, argument: usize) -> [Self; 2] {
-        [self.and(2 * argument, BPF_JSET, u32::MAX), self.and(2 * argument + 1, BPF_JSET, u32::MAX)]
+        [self.unless_zero(2 * argument, u32::MAX), self.unless_zero(2 * argument + 1, u32::MAX)]
     }
 
-    const fn and(self, word: usize, comparison: u32, operand: u32) -> Self {
+    const fn unless_zero(self, word: usize, mask: u32) -> Self {
+        self.and(Condition { word, mask, value: 0, is_equal: false })
+    }
+
+    const fn and(self, condition: Condition) -> Self {
         assert!(self.conditions[0].is_none(), "a rule has at most two conditions");
-        Self { conditions: [self.conditions[1], Some((word, comparison, operand))], ..self }
+        Self { conditions: [self.conditions[1], Some(condition)], ..self }
     }
 
     pub fn matches(&self, Notification { call, args, .. }: &Notification) -> bool {
-        let holds = |&(word, comparison, operand): &(usize, u32, u32)| {
-            let value = (args[word / 2] >> (32 * (word % 2))) as u32;
-            if comparison == BPF_JSET { value & operand != 0 } else { value == operand }
+        let holds = |&Condition { word, mask, value, is_equal }: &Condition| {
+            ((args[word / 2] >> (32 * (word % 2))) as u32 & mask == value) == is_equal
         };
         *call == Some(self.call) && self.conditions.iter().flatten().all(holds)
     }
@@ -78,19 +95,20 @@ impl Filter {
     pub fn new(rules: &[Rule]) -> Self {
         let instruction = |code: u32, k, jt, jf| sock_filter { code: code as u16, jt, jf, k };
         let load = |offset: usize| instruction(libc::BPF_LD | libc::BPF_W | libc::BPF_ABS, offset as u32, 0, 0);
-        let skip_unless = |comparison, operand, count| instruction(libc::BPF_JMP | comparison, operand, 0, count);
+        let skip = |value, if_equal, otherwise| instruction(libc::BPF_JMP | BPF_JEQ, value, if_equal, otherwise);
         let suspend = instruction(libc::BPF_RET, libc::SECCOMP_RET_USER_NOTIF, 0, 0);
-        let skip_if_native = instruction(libc::BPF_JMP | BPF_JEQ, ARCHITECTURE.unwrap_or_default(), 1, 0);
+        let skip_if_native = skip(ARCHITECTURE.unwrap_or_default(), 1, 0);
         let mut program = vec![load(offset_of!(seccomp_data, arch)), skip_if_native, suspend];
         for Rule { call, conditions } in rules {
             // The number of instructions from here to the next rule.
-            let mut rest = 2 * conditions.iter().flatten().count() as u8 + 1;
+            let mut rest = 3 * conditions.iter().flatten().count() as u8 + 1;
             program.push(load(offset_of!(seccomp_data, nr)));
-            program.push(skip_unless(BPF_JEQ, *call as u32, rest));
-            for &(word, comparison, operand) in conditions.iter().flatten() {
-                rest -= 2;
+            program.push(skip(*call as u32, 0, rest));
+            for &Condition { word, mask, value, is_equal } in conditions.iter().flatten() {
+                rest -= 3;
                 program.push(load(offset_of!(seccomp_data, args) + word * size_of::<u32>()));
-                program.push(skip_unless(comparison, operand, rest));
+                program.push(instruction(libc::BPF_ALU | libc::BPF_AND, mask, 0, 0));
+                program.push(if is_equal { skip(value, 0, rest) } else { skip(value, rest, 0) });
             }
             program.push(suspend);
         }
@@ -154,7 +172,7 @@ impl Filter {
         unsafe {
             match libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, flags, &raw const program) {
                 ..0 => Err(last_errno()),
-                listener => Ok(Listener(OwnedFd::from_raw_fd(listener as RawFd))),
+                listener => Ok(OwnedFd::from_raw_fd(listener as RawFd).into()),
             }
         }
     }
@@ -180,25 +198,39 @@ pub enum Answer {
 
 /// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail with `ENOSYS`.
 #[derive(Debug)]
-pub struct Listener(OwnedFd);
+pub struct Listener {
+    fd: OwnedFd,
+    /// Whether the thread that calls [`next`](Self::next) is at work on a call.
+    is_at_work: AtomicBool,
+}
 
 impl Listener {
     /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
     /// Only one thread may use this method.
     pub fn next(&self) -> io::Result<Option<Notification>> {
         loop {
-            let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
+            let mut polled = [PollFd::new(&self.fd, PollFlags::IN)];
+            self.is_at_work.store(false, Ordering::SeqCst);
             retry_on_intr(|| poll(&mut polled, None))?;
             let events = polled[0].revents();
             if events.contains(PollFlags::HUP) {
                 return Ok(None);
             }
+            self.is_at_work.store(true, Ordering::SeqCst);
             if events.contains(PollFlags::IN)
                 && let Some(notification) = self.receive()?
             {
                 return Ok(Some(notification));
             }
         }
+    }
+
+    /// Whether each call that was suspended before this moment has reached its service.
+    pub fn has_caught_up(&self) -> bool {
+        let mut polled = [PollFd::new(&self.fd, PollFlags::IN)];
+        poll(&mut polled, Some(&Default::default())).is_ok()
+            && !polled[0].revents().intersects(PollFlags::IN | PollFlags::ERR)
+            && !self.is_at_work.load(Ordering::SeqCst)
     }
 
     /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
@@ -222,7 +254,7 @@ impl Listener {
     pub fn receive_promptly(&self) {
         const SYNC_WAKE_UP: usize = 1;
         // SAFETY: `SET_FLAGS` takes an integer.
-        unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
+        unsafe { libc::ioctl(self.fd.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
     }
 
     /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.
@@ -293,7 +325,7 @@ impl Listener {
     /// `T` must be the type that `request` takes.
     unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
         // SAFETY: the caller guarantees that `T` is the argument type of `request`.
-        retry_on_intr(|| match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
+        retry_on_intr(|| match unsafe { libc::ioctl(self.fd.as_raw_fd(), request as _, &raw mut *argument) } {
             ..0 => Err(last_errno()),
             _ => Ok(()),
         })
@@ -302,13 +334,13 @@ impl Listener {
 
 impl From<OwnedFd> for Listener {
     fn from(fd: OwnedFd) -> Self {
-        Self(fd)
+        Self { fd, is_at_work: false.into() }
     }
 }
 
 impl AsFd for Listener {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.0.as_fd()
+        self.fd.as_fd()
     }
 }
 

@@ -387,7 +387,7 @@ impl List {
 
 fn about_fault(incident: &Incident) -> Option<Caveat> {
     let Incident::Caveat(caveat) = incident else { return None };
-    (Warning::of_doubt(caveat.doubt()) == Warning::Fault).then(|| caveat.clone())
+    matches!(Warning::of_doubt(caveat.doubt()), Warning::Fault | Warning::Clock).then(|| caveat.clone())
 }
 
 /// Compares only the file and the line, because some panic hooks print no column.

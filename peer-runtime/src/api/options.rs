@@ -113,6 +113,7 @@ pub struct StartOptions {
     /// What the start has found out about `user`. `None` for the user of this process.
     pub(crate) account: Option<user::Account>,
     pub(crate) clock: bool,
+    pub(crate) clock_at: Option<std::time::SystemTime>,
     pub(crate) disk: bool,
     #[doc(hidden)]
     pub fillable: bool,
@@ -501,7 +502,7 @@ impl StartOptions {
         self
     }
 
-    /// Gives the peer and its descendants a wall clock of their own, for `Peer::clock`. Default: `false`. OTP has no such
+    /// Gives the peer and its descendants a clock of their own, for `Peer::clock`. Default: `false`. OTP has no such
     /// option.
     ///
     /// It needs the feature `faults`, Linux 5.19 with glibc on x86-64, permission for `ptrace`, and a peer on this
@@ -509,6 +510,21 @@ impl StartOptions {
     pub fn clock(mut self, clock: bool) -> Self {
         self.clock = clock;
         self.turned_off.extend((!clock).then_some("clock"));
+        self
+    }
+
+    /// Starts the peer with its wall clock at this time, from which it runs on. Implies [`clock`](Self::clock). OTP has
+    /// no such option.
+    ///
+    /// This is a jump just before the first start. So it lasts over restarts, and `heal` undoes it. The start fails with
+    /// `is_bad_option` for a time outside the years 1970 to 2199.
+    ///
+    /// ```
+    /// use std::time::{Duration, SystemTime};
+    /// let tomorrow = peer::StartOptions::new().clock_at(SystemTime::now() + Duration::from_secs(86_400));
+    /// ```
+    pub fn clock_at(mut self, time: std::time::SystemTime) -> Self {
+        self.clock_at = Some(time);
         self
     }
 
@@ -786,6 +802,7 @@ impl fmt::Display for StartOptions {
             ("own_tmp", self.own_tmp.then(|| "true".to_owned())),
             ("user", self.user.as_ref().map(|user| format!("{user:?}"))),
             ("clock", self.clock.then(|| "true".to_owned())),
+            ("clock_at", self.clock_at.map(date)),
             ("disk", self.disk.then(|| "true".to_owned())),
             ("fillable", self.fillable.then(|| "true".to_owned())),
             ("incremental_syncs", self.incremental_syncs.then(|| "true".to_owned())),
@@ -807,6 +824,16 @@ impl fmt::Display for StartOptions {
 impl fmt::Debug for StartOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "StartOptions {self}")
+    }
+}
+
+/// Shows the value of `clock_at`.
+pub(crate) fn date(time: std::time::SystemTime) -> String {
+    /// The formatter takes only the years 1970 to 9999.
+    const SECONDS: u64 = 253_402_300_800;
+    match time.duration_since(std::time::UNIX_EPOCH) {
+        Ok(since) if since.as_secs() < SECONDS => humantime::format_rfc3339_seconds(time).to_string(),
+        _ => format!("{time:?}"),
     }
 }
 

@@ -82,8 +82,7 @@ pub enum Warning {
     /// - The default faults had no power loss, because only some nodes have disks.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.
-    /// - No process read a clock during its fault, a process did not get its clock, or it made a system call that does
-    ///   not follow the faults of that clock.
+    /// - No process read a clock during its fault, or noticed a skip.
     /// - The simulated network was overloaded, and lost frames that no fault had dropped.
     /// - A power loss met an empty directory, or no node had synced a file in its directory.
     /// - A power loss did not test a file that the node syncs outside its directory, or opens with `O_SYNC` or
@@ -101,6 +100,9 @@ pub enum Warning {
     /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot build it with the
     /// features of the run.
     Outdated,
+    /// After a clock was changed, a process or a kind of timer did not follow it. Allowing [`Fault`](Self::Fault) also
+    /// allows this kind.
+    Clock,
 }
 
 impl Warning {
@@ -113,7 +115,8 @@ impl Warning {
         }
     }
 
-    pub(crate) fn of_doubt(doubt: &Doubt) -> Self {
+    #[doc(hidden)]
+    pub fn of_doubt(doubt: &Doubt) -> Self {
         use Doubt::*;
         match doubt {
             LeftLate { .. } => Self::Exit,
@@ -127,7 +130,8 @@ impl Warning {
             RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
             NoSync { .. } | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
             FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
-            ClockNotRead(_) | ClockMissed { .. } | ClockNotFollowed { .. } => Self::Fault,
+            ClockNotRead(_) | SkipNotRead(_) => Self::Fault,
+            ClockMissed { .. } | ClockNotFollowed { .. } => Self::Clock,
             NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
             FileNotCopied { .. } | LinkNotCopied { .. } => Self::Files,
             Outdated(_) => Self::Outdated,
@@ -148,7 +152,7 @@ impl Warning {
     /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
     #[doc(hidden)]
     pub fn is_about_pass(self) -> bool {
-        matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files)
+        matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files | Self::Clock)
     }
 }
 
@@ -199,7 +203,7 @@ impl Policy {
 
     /// Whether this kind of warning is expected.
     pub fn allows(self, kind: Warning) -> bool {
-        self.allowed >> kind as u32 & 1 == 1
+        self.allowed >> kind as u32 & 1 == 1 || kind == Warning::Clock && self.allows(Warning::Fault)
     }
 
     /// The part of a group's policy that the scopes inside it start with.

@@ -54,10 +54,12 @@ pub enum Doubt {
     NoWrite(String),
     /// No process read a wrong time during this clock fault.
     ClockNotRead(String),
+    /// No process had a timer during this skip, or read a clock after it.
+    SkipNotRead(String),
     /// A process of a node reads the true time, as `what` says.
     ClockMissed { node: String, what: String },
     /// A program of a node whose clock had a fault made a system call that uses the true time.
-    ClockNotFollowed { node: String, program: String, call: &'static str },
+    ClockNotFollowed { node: String, program: String, call: &'static str, remedy: &'static str },
     /// A power loss found no file in the directory of this node.
     NoFile(String),
     /// No torn power loss of this node found an unsynced change.
@@ -190,9 +192,12 @@ impl fmt::Display for Doubt {
             Self::ClockNotRead(fault) => {
                 write!(f, "the fault `{fault}` had no effect, because no process read a wrong time from the wall clock")
             }
+            Self::SkipNotRead(skip) => {
+                write!(f, "`{skip}` had no effect, because no process had a timer or read a clock afterwards")
+            }
             Self::ClockMissed { node, what } => write!(f, "in `{node}`, {what}"),
-            Self::ClockNotFollowed { node, program, call } => {
-                write!(f, "in `{node}`, `{program}` uses {call}, which does not follow the faults of the clock")
+            Self::ClockNotFollowed { node, program, call, remedy } => {
+                write!(f, "in `{node}`, `{program}` uses {call}, which does not follow the node's clock; {remedy}")
             }
             Self::NoFile(node) => {
                 write!(f, "the power loss of `{node}` tested nothing, because the node had no file in its directory")

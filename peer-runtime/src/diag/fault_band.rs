@@ -3,7 +3,11 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use peer_base::util::mutex::Mutex;
 use peer_report::facts::timeline::BandSpan;
+
+/// Describes what does not follow a clock. The list can grow after a fault has begun.
+pub type EscapeList = Arc<Mutex<Vec<String>>>;
 
 /// The period from the injection of a fault to its end. Clones refer to the same fault.
 #[derive(Clone, Debug)]
@@ -14,6 +18,7 @@ struct BandRecord {
     text: String,
     remark: OnceLock<String>,
     nodes: Vec<String>,
+    clocks: Vec<EscapeList>,
     begun: Instant,
     ended: OnceLock<Instant>,
 }
@@ -29,11 +34,12 @@ impl FaultBand {
 
     /// The part of the fault that lies between `since` and now, or `None` if the fault ended before `since`.
     pub(crate) fn span(&self, since: Instant) -> Option<BandSpan> {
-        let BandRecord { text, remark, nodes, begun, ended } = &*self.0;
+        let BandRecord { text, remark, nodes, clocks, begun, ended } = &*self.0;
         let text = remark.get().map_or_else(|| text.clone(), |remark| format!("{text} ({remark})"));
         let (begun, ended) = (since.max(*begun), ended.get().copied());
         let took = ended.unwrap_or_else(Instant::now).checked_duration_since(begun)?;
-        Some(BandSpan { text, nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some() })
+        let escapes = (!clocks.is_empty()).then(|| clocks.iter().flat_map(|list| list.lock().clone()).collect());
+        Some(BandSpan { text, nodes: nodes.clone(), at: begun - since, took, is_healed: ended.is_some(), escapes })
     }
 }
 
@@ -41,8 +47,13 @@ impl FaultBand {
 impl FaultBand {
     /// Begins a fault that affects the peers named in `nodes`, or all peers if `nodes` is empty.
     pub fn begin(text: impl Into<String>, nodes: Vec<String>) -> Self {
+        Self::of_clocks(text, nodes, Vec::new())
+    }
+
+    /// Begins a change of the clocks that have these lists.
+    pub fn of_clocks(text: impl Into<String>, nodes: Vec<String>, clocks: Vec<EscapeList>) -> Self {
         let (remark, ended) = Default::default();
-        Self(Arc::new(BandRecord { text: text.into(), remark, nodes, begun: Instant::now(), ended }))
+        Self(Arc::new(BandRecord { text: text.into(), remark, nodes, clocks, begun: Instant::now(), ended }))
     }
 
     /// Adds the circumstances of the fault, such as the role of its node, unless `remark` is empty.

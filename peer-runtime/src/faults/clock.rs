@@ -1,14 +1,33 @@
-//! The wall clock of a peer, as its handle uses it.
+//! The clock of a peer, as its handle uses it.
 
 use std::any::Any;
-use std::time::SystemTime;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
 
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
 
+use super::device::Answer;
+
+/// How time passes.
+#[derive(Clone, Copy, Debug)]
+pub struct Passage {
+    pub time: Duration,
+    pub is_stepped: bool,
+}
+
+impl Passage {
+    pub fn operation(self) -> &'static str {
+        if self.is_stepped { "run_for" } else { "skip" }
+    }
+}
+
 pub trait WallClock: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
+
+    /// Lets time pass on `all` clocks at once. This clock is one of them.
+    fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;
 

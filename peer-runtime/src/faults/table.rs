@@ -8,12 +8,13 @@ use std::sync::Arc;
 use peer_base::diag::node_id::NodeId;
 use peer_keeper::os::Interception;
 use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::clock_fault::ClockFault;
 use tokio::net::TcpStream;
 
 use super::clock::WallClock;
 use super::device::{Answer, Device};
 use super::session::{OnLost, Session};
-use crate::api::options::{Endpoint, StartOptions};
+use crate::api::options::{Endpoint, StartOptions, date};
 use crate::api::owner::Owner;
 use crate::process::client::SpawnRequest;
 
@@ -81,9 +82,20 @@ pub(crate) fn create_disk(
     linked().ok_or_else(missing)?.create_disk(peer, options, owner)
 }
 
-pub(crate) fn create_clock(peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error> {
+pub(crate) fn create_clock(
+    peer: &NodeId,
+    options: &StartOptions,
+    owner: Arc<dyn Owner>,
+) -> Result<Arc<dyn WallClock>, Error> {
     let missing = || Error::option("clock", true, "it needs the feature `faults` of `peer`");
-    linked().ok_or_else(missing)?.create_clock(peer, owner)
+    let clock = linked().ok_or_else(missing)?.create_clock(peer, owner)?;
+    if let Some(time) = options.clock_at {
+        let ahead = time.duration_since(clock.now());
+        let jump = ahead.map_or_else(|behind| ClockFault::SetBack(behind.duration()), ClockFault::Advance);
+        let refused = |_| Error::option("clock_at", date(time), "a clock shows only the years 1970 to 2199");
+        clock.inject("clock_at", jump).map_err(refused)?;
+    }
+    Ok(clock)
 }
 
 /// Returns `None`, and leaves `request` as it is, if the peer has neither a disk nor a clock.

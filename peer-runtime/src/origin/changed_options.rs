@@ -31,6 +31,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
     same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
     same("user", new.user.as_ref(), now.user.as_ref())?;
+    same("clock_at", new.clock_at, now.clock_at)?;
     same_switches(&new, now)?;
     same_prefix(&new, now)?;
     let mut ports = given.ports.clone();
@@ -55,6 +56,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         own_tmp,
         user,
         clock,
+        clock_at,
         disk,
         fillable,
         incremental_syncs,
@@ -71,6 +73,7 @@ pub(super) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         own_tmp,
         user,
         clock,
+        clock_at,
         disk,
         fillable,
         incremental_syncs,

@@ -149,7 +149,7 @@ impl Peer {
         super::disk::Disk(self.clone())
     }
 
-    /// Returns the wall clock of the peer, which can jump and drift. Needs the feature `faults`. OTP has no such
+    /// Returns the clock of the peer, which can skip, jump and drift. Needs the feature `faults`. OTP has no such
     /// function.
     ///
     /// See [`Clock`](crate::Clock) for an example.

@@ -52,7 +52,7 @@ pub(super) async fn first(
     let request = launch::request(&options)?;
     Ok(LaunchSpec {
         disk: options.disk.then(|| table::create_disk(&id, &options, owner.clone())).transpose()?,
-        clock: options.clock.then(|| table::create_clock(&id, owner.clone())).transpose()?,
+        clock: options.clock.then(|| table::create_clock(&id, &options, owner.clone())).transpose()?,
         name: name.into(),
         id,
         location,

@@ -3,10 +3,10 @@
 use std::io;
 use std::sync::Arc;
 
-use peer_base::os::procfs::{Proc, RunState};
+use peer_base::os::processes;
 use peer_seccomp::{Answer, Listener, Notification};
 
-use super::time::Timespec;
+use super::time;
 
 #[derive(Clone)]
 pub(crate) struct Caller {
@@ -23,33 +23,33 @@ impl Caller {
         self.listener.is_waiting(&self.call)
     }
 
-    /// Whether a signal, a pause or a tracer is waiting for the thread. The kernel then continues its sleep as an
-    /// uninterruptible one.
-    pub(crate) fn is_signalled(&self) -> bool {
-        let stat = Proc::Task(self.call.tid, self.call.tid).stat();
-        stat.is_ok_and(|stat| stat.state() == Some(RunState::Uninterruptible))
-    }
-
     pub(crate) fn pid(&self) -> u32 {
-        let pid = Proc::Id(self.call.tid).status().ok().and_then(|status| status.number("Tgid"));
-        pid.map_or(self.call.tid, |pid| pid as u32)
+        processes::of_thread(self.call.tid)
     }
 
     pub(crate) fn read_word(&self, address: u64) -> io::Result<u32> {
         let mut word = [0; 4];
-        self.copy(address, &mut word, false).map(|()| u32::from_ne_bytes(word))
+        copy(self.call.tid, address, &mut word, false).map(|()| u32::from_ne_bytes(word))
     }
 
-    pub(crate) fn read_timespec(&self, address: u64) -> io::Result<Timespec> {
+    /// Reads a `timespec` if `unit` is 1, or a `timeval` if it is 1,000. Returns nanoseconds.
+    pub(crate) fn read_time(&self, address: u64, unit: i64) -> io::Result<i64> {
+        let [seconds, part] = self.read_pair(address)?;
+        // `select` accepts more than a second of microseconds.
+        let [more, nanos] = if unit == 1 { [0, part] } else { time::timespec(part.saturating_mul(unit)) };
+        time::of_timespec([seconds.saturating_add(more), nanos])
+    }
+
+    pub(crate) fn read_pair(&self, address: u64) -> io::Result<[i64; 2]> {
         let mut fields = [[0; 8]; 2];
-        self.copy(address, fields.as_flattened_mut(), false).map(|()| fields.map(i64::from_ne_bytes))
+        copy(self.call.tid, address, fields.as_flattened_mut(), false).map(|()| fields.map(i64::from_ne_bytes))
     }
 
     /// Reads as much of a path as is accessible.
     pub(crate) fn read_text(&self, address: u64) -> String {
         let mut bytes = [0; libc::PATH_MAX as usize];
         // The copy is incomplete if the path is near the end of its mapping.
-        let _ = self.copy(address, &mut bytes, false);
+        let _ = copy(self.call.tid, address, &mut bytes, false);
         std::ffi::CStr::from_bytes_until_nul(&bytes).unwrap_or_default().to_string_lossy().into_owned()
     }
 
@@ -58,22 +58,27 @@ impl Caller {
         if !self.is_waiting() {
             return Err(io::ErrorKind::NotFound.into());
         }
-        self.copy(address, &mut values.iter().flat_map(|value| value.to_ne_bytes()).collect::<Vec<_>>(), true)
+        write(self.call.tid, address, values)
     }
 
     pub(crate) fn write_unless_null(&self, address: u64, values: &[i64]) -> io::Result<()> {
         if address == 0 { Ok(()) } else { self.write(address, values) }
     }
+}
 
-    fn copy(&self, address: u64, bytes: &mut [u8], writes: bool) -> io::Result<()> {
-        let starts = [bytes.as_mut_ptr().cast(), std::ptr::without_provenance_mut(address as usize)];
-        let [here, there] = starts.map(|iov_base| libc::iovec { iov_base, iov_len: bytes.len() });
-        let copy = if writes { libc::process_vm_writev } else { libc::process_vm_readv };
-        // SAFETY: in this process, the kernel accesses only `bytes`.
-        match unsafe { copy(self.call.tid.cast_signed(), &raw const here, 1, &raw const there, 1, 0) } {
-            ..0 => Err(io::Error::last_os_error()),
-            copied if copied.unsigned_abs() < bytes.len() => Err(rustix::io::Errno::FAULT.into()),
-            _ => Ok(()),
-        }
+/// Writes to the memory of a thread that is suspended or stopped.
+pub(crate) fn write(tid: u32, address: u64, values: &[i64]) -> io::Result<()> {
+    copy(tid, address, &mut values.iter().flat_map(|value| value.to_ne_bytes()).collect::<Vec<_>>(), true)
+}
+
+fn copy(tid: u32, address: u64, bytes: &mut [u8], writes: bool) -> io::Result<()> {
+    let starts = [bytes.as_mut_ptr().cast(), std::ptr::without_provenance_mut(address as usize)];
+    let [here, there] = starts.map(|iov_base| libc::iovec { iov_base, iov_len: bytes.len() });
+    let copy = if writes { libc::process_vm_writev } else { libc::process_vm_readv };
+    // SAFETY: in this process, the kernel accesses only `bytes`.
+    match unsafe { copy(tid.cast_signed(), &raw const here, 1, &raw const there, 1, 0) } {
+        ..0 => Err(io::Error::last_os_error()),
+        copied if copied.unsigned_abs() < bytes.len() => Err(rustix::io::Errno::FAULT.into()),
+        _ => Ok(()),
     }
 }

@@ -24,6 +24,8 @@ struct Data {
     version: AtomicI64,
     /// The last version from which a process has read a wrong time.
     read: AtomicI64,
+    /// The last version from which a process has read any time.
+    seen: AtomicI64,
     /// The seconds by which `CLOCK_TAI` is ahead.
     tai: AtomicI64,
 }
@@ -46,6 +48,9 @@ std::arch::global_asm!(
     TAI = const libc::CLOCK_TAI,
     MONOTONIC = const libc::CLOCK_MONOTONIC,
     MONOTONIC_COARSE = const libc::CLOCK_MONOTONIC_COARSE,
+    MONOTONIC_CLOCKS = const time::MONOTONIC_CLOCKS,
+    skipped = const offset_of!(Formula, skipped),
+    seen = const offset_of!(Data, seen),
     base = const offset_of!(Formula, base),
     offset = const offset_of!(Formula, offset),
     drift = const offset_of!(Formula, drift),
@@ -88,7 +93,7 @@ impl Pages {
     /// Publishes the result of `make`. The readers wait while it runs, so a new rate can begin without a jump. Only one
     /// thread may call this at a time.
     pub(crate) fn publish(&self, make: impl FnOnce() -> Formula) -> Formula {
-        self.data().version.fetch_add(1, SeqCst);
+        self.freeze();
         let formula = make();
         // SAFETY: a formula consists of `WORDS` integers.
         let words = unsafe { std::mem::transmute::<Formula, [i64; WORDS]>(formula) };
@@ -97,13 +102,30 @@ impl Pages {
         formula
     }
 
-    pub(crate) fn mark_read(&self) {
-        self.data().read.store(self.data().version.load(SeqCst), SeqCst);
+    /// Makes the readers wait until [`publish`](Self::publish) or [`thaw`](Self::thaw).
+    pub(crate) fn freeze(&self) {
+        self.data().version.fetch_or(1, SeqCst);
     }
 
-    /// Whether a process has read a wrong time from the current formula.
-    pub(crate) fn was_read(&self) -> bool {
-        self.data().read.load(SeqCst) == self.data().version.load(SeqCst)
+    pub(crate) fn thaw(&self) {
+        self.data().version.fetch_and(!1, SeqCst);
+    }
+
+    pub(crate) fn mark_read(&self, is_wrong: bool) {
+        [false, is_wrong].into_iter().for_each(|is_wrong| self.mark(is_wrong).store(self.version(), SeqCst));
+    }
+
+    /// Whether a process has read a time from the current formula, and with `is_wrong`, a wrong one.
+    pub(crate) fn was_read(&self, is_wrong: bool) -> bool {
+        self.mark(is_wrong).load(SeqCst) == self.version()
+    }
+
+    fn mark(&self, is_wrong: bool) -> &AtomicI64 {
+        if is_wrong { &self.data().read } else { &self.data().seen }
+    }
+
+    fn version(&self) -> i64 {
+        self.data().version.load(SeqCst) & !1
     }
 
     fn data(&self) -> &Data {
@@ -133,13 +155,14 @@ mod tests {
 
     static NOW: AtomicI64 = AtomicI64::new(0);
 
-    extern "C" fn monotonic(_: i32, out: &mut Timespec) {
+    extern "C" fn monotonic(_: i32, out: &mut Timespec) -> i32 {
         *out = timespec(NOW.load(SeqCst));
+        0
     }
 
     #[test]
     fn the_code_computes_what_the_formula_does() {
-        type Stub = extern "C" fn(usize, usize, usize, extern "C" fn(i32, &mut Timespec)) -> i64;
+        type Stub = extern "C" fn(usize, usize, usize, extern "C" fn(i32, &mut Timespec) -> i32) -> i64;
         let pages = Pages::new().unwrap();
         // SAFETY: the first page holds functions of this type.
         let [clock_gettime, gettimeofday, time] = unsafe {
@@ -159,7 +182,11 @@ mod tests {
                     time(at + 32, 0, 0, monotonic),
                 ];
                 assert_eq!((results, out), ([0, 0, seconds], [seconds, nanos, seconds, nanos / 1000, seconds]));
-                assert_eq!(pages.was_read(), formula.error(now) != 0);
+                assert_eq!([true, false].map(|wrong| pages.was_read(wrong)), [formula.error(now) != 0, true]);
+                for (clock, lead) in [(libc::CLOCK_BOOTTIME, formula.skipped), (libc::CLOCK_THREAD_CPUTIME_ID, 0)] {
+                    clock_gettime(clock as usize, at, 0, monotonic);
+                    assert_eq!(out[..2], timespec(now + lead));
+                }
             }
         }
     }

@@ -14,7 +14,12 @@
     je 2f
     cmp edi, {REALTIME_COARSE}
     je 4f
-    jmp rcx
+    cmp edi, 31
+    ja 6f
+    mov eax, {MONOTONIC_CLOCKS}
+    bt eax, edi
+    jc .Lpeer_clock_monotonic
+6:  jmp rcx
 2:  mov rdx, [rip + .Lpeer_clock_data + {tai}]
 3:  mov edi, {MONOTONIC}
     jmp 5f
@@ -87,7 +92,8 @@
     lea r8, [rip + .Lpeer_clock_data]
     xor r9d, r9d
     imul rsi, [rsp], {SECOND}
-    add rsi, [rsp + 8] // now
+    add rsi, [rsp + 8]
+    add rsi, [r8 + {skipped}] // now
     mov rdi, [r8 + {offset}] // the error of the clock
 
     cmp r9, [r8 + {drift}]
@@ -123,14 +129,46 @@
 
     add rdi, rsi
     cmovs rdi, r9
-    movabs rax, 1237940039285380275 // 2^90 / SECOND
+    leave
+
+// Notes that the version rax has been read, and splits the time rdi into seconds in rax and nanoseconds in rdx.
+.Lpeer_clock_finish:
+    cmp rax, [rip + .Lpeer_clock_data + {seen}]
+    jle 2f
+    mov [rip + .Lpeer_clock_data + {seen}], rax
+2:  movabs rax, 1237940039285380275 // 2^90 / SECOND
     mul rdi
     shr rdx, 26
     mov rax, rdx
     imul rcx, rdx, {SECOND}
     mov rdx, rdi
     sub rdx, rcx
-    leave
+    ret
+
+// Continues `clock_gettime` for a monotonic clock.
+.Lpeer_clock_monotonic:
+    push rbp
+    mov rbp, rsp
+    push rsi
+    push rsi
+    call rcx
+    test eax, eax
+    jnz 4f
+2:  mov rax, [rip + .Lpeer_clock_data + {version}]
+    test al, 1
+    jnz 2b
+    mov rdi, [rip + .Lpeer_clock_data + {skipped}]
+    test rdi, rdi
+    jz 3f
+    mov rsi, [rsp]
+    imul rcx, [rsi], {SECOND}
+    add rdi, rcx
+    add rdi, [rsi + 8]
+    call .Lpeer_clock_finish
+    mov [rsi], rax
+    mov [rsi + 8], rdx
+3:  xor eax, eax
+4:  leave
     ret
 
 .org .Lpeer_clock_start + {PAGE}

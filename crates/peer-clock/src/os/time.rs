@@ -5,6 +5,22 @@ use std::os::fd::{AsRawFd, OwnedFd};
 
 use crate::formula::SECOND;
 
+/// One bit for each clock that only a skip moves.
+pub(crate) const MONOTONIC_CLOCKS: u32 = 1 << libc::CLOCK_MONOTONIC
+    | 1 << libc::CLOCK_MONOTONIC_RAW
+    | 1 << libc::CLOCK_MONOTONIC_COARSE
+    | 1 << libc::CLOCK_BOOTTIME;
+pub(crate) const WALL_CLOCKS: [i32; 4] =
+    [libc::CLOCK_REALTIME, libc::CLOCK_REALTIME_COARSE, libc::CLOCK_TAI, libc::CLOCK_REALTIME_ALARM];
+
+pub(crate) fn is_monotonic(clock: i32) -> bool {
+    MONOTONIC_CLOCKS.unbounded_shr(clock.cast_unsigned()) & 1 == 1
+}
+
+pub(crate) fn is_wall(clock: i32) -> bool {
+    WALL_CLOCKS.contains(&clock)
+}
+
 /// A `timespec`: seconds and nanoseconds.
 pub(crate) type Timespec = [i64; 2];
 
@@ -42,9 +58,27 @@ pub(crate) fn base() -> i64 {
     }
 }
 
-/// Returns the whole seconds by which `clock` is ahead of `CLOCK_REALTIME`.
+/// Returns by how much `clock` is ahead of `CLOCK_REALTIME` if it is a wall clock, or else of `CLOCK_MONOTONIC`.
 pub(crate) fn lead_of(clock: libc::clockid_t) -> i64 {
-    if clock == libc::CLOCK_TAI { (read(clock) - read(libc::CLOCK_REALTIME) + SECOND / 2) / SECOND * SECOND } else { 0 }
+    match clock {
+        libc::CLOCK_TAI => (read(clock) - read(libc::CLOCK_REALTIME) + SECOND / 2) / SECOND * SECOND,
+        libc::CLOCK_BOOTTIME => (read(clock) - monotonic()).max(0),
+        _ => 0,
+    }
+}
+
+/// Returns the processor time of a process, or 0 if it has ended.
+pub(crate) fn processor_time(pid: u32) -> i64 {
+    let mut clock = 0;
+    // SAFETY: the function writes one `clockid_t`.
+    if unsafe { libc::clock_getcpuclockid(pid.cast_signed(), &raw mut clock) } == 0 { read(clock) } else { 0 }
+}
+
+/// Sets the number that the next read of a timerfd returns, and wakes its readers. Some kernels cannot do that.
+pub(crate) fn set_ticks(timer: &OwnedFd, ticks: u64) -> bool {
+    const SET_TICKS: rustix::ioctl::Opcode = rustix::ioctl::opcode::write::<u64>(b'T', 0);
+    // SAFETY: the request reads one `u64`.
+    unsafe { libc::ioctl(timer.as_raw_fd(), SET_TICKS.into(), &raw const ticks) == 0 }
 }
 
 /// Sets the interval and the expiry of a timerfd. Returns its previous setting.

@@ -1,11 +1,11 @@
 //! Records the processes and the system calls that escape from a node's clock, and warns of them.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use peer_clock::Event;
+use peer_clock::{Escape, Event};
 use peer_runtime::api::owner::{Owner, PeerEvent};
 use peer_runtime::diag::caveat::{Caveat, Doubt};
+use peer_runtime::diag::fault_band::EscapeList;
 
 pub(super) struct Escapes {
     node: String,
@@ -14,37 +14,44 @@ pub(super) struct Escapes {
     missed: Option<String>,
     /// Whether an operation has failed because of that process.
     is_reported: bool,
-    calls: HashSet<&'static str>,
-    /// The doubts about those calls, which are harmless until the first fault. `None` after that fault.
-    deferred: Option<Vec<Doubt>>,
+    /// The doubts that are harmless so far, each with the change that makes it count.
+    deferred: Vec<(Change, Doubt)>,
+    /// The widest change that the test has asked for.
+    pub(super) change: Option<Change>,
+    pub(super) raised: EscapeList,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Change {
+    WallClock,
+    AllClocks,
 }
 
 impl Escapes {
     pub(super) fn new(node: String, owner: Arc<dyn Owner>) -> Self {
-        Self { node, owner, missed: None, is_reported: false, calls: HashSet::new(), deferred: Some(Vec::new()) }
+        let (missed, is_reported, deferred, change, raised) = Default::default();
+        Self { node, owner, missed, is_reported, deferred, change, raised }
     }
 
     pub(super) fn record(&mut self, event: Event) {
         let node = self.node.clone();
-        match event {
-            Event::Missed { process, why } if self.missed.is_none() => {
-                let what = format!("{process} did not get the node's clock: {why}");
-                self.missed = Some(what.clone());
-                self.raise(Doubt::ClockMissed { node, what });
+        self.deferred.push(match event {
+            Event::Missed { .. } if self.missed.is_some() => return,
+            Event::Missed { process, why } => {
+                let what = self.missed.insert(format!("{process} did not get the node's clock: {why}")).clone();
+                (Change::WallClock, Doubt::ClockMissed { node, what })
             }
-            Event::Unfollowed { program, call } if self.calls.insert(call) => {
-                let doubt = Doubt::ClockNotFollowed { node, program, call };
-                match &mut self.deferred {
-                    Some(deferred) => deferred.push(doubt),
-                    None => self.raise(doubt),
-                }
+            Event::Unfollowed { program, escape: Escape { what, remedy, is_wall } } => {
+                let change = if is_wall { Change::WallClock } else { Change::AllClocks };
+                (change, Doubt::ClockNotFollowed { node, program, call: what, remedy })
             }
-            _ => {}
-        }
+        });
+        self.raise();
     }
 
-    pub(super) fn fault_began(&mut self) {
-        self.deferred.take().into_iter().flatten().for_each(|doubt| self.raise(doubt));
+    pub(super) fn changed(&mut self, change: Change) {
+        self.change = self.change.max(Some(change));
+        self.raise();
     }
 
     /// Fails if a process has missed the clock. Its forks may outlive it, so its end changes nothing.
@@ -57,9 +64,11 @@ impl Escapes {
         self.missed.take_if(|_| std::mem::take(&mut self.is_reported));
     }
 
-    /// The note is for a test that fails, perhaps because of the escape, and so prints no such warning.
-    fn raise(&self, doubt: Doubt) {
-        self.owner.event(&self.node, PeerEvent::Note(&doubt.to_string()));
-        self.owner.event(&self.node, PeerEvent::Caveat(Caveat::new(doubt)));
+    fn raise(&mut self) {
+        for (_, doubt) in self.deferred.extract_if(.., |(needed, _)| Some(*needed) <= self.change) {
+            self.raised.lock().push(doubt.to_string());
+            self.owner.event(&self.node, PeerEvent::Note(&doubt.to_string()));
+            self.owner.event(&self.node, PeerEvent::Caveat(Caveat::new(doubt)));
+        }
     }
 }

@@ -103,8 +103,7 @@ impl Fault {
     /// above 0 and below 1.
     ///
     /// In each period of 100 ms, the nemesis [pauses](Peer::pause) the nodes and their descendants for the rest of that
-    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded. With `clocks`, stopping
-    /// takes up to 30 ms if the main thread waits for a wall-clock deadline.
+    /// period. Stopping and resuming take a few milliseconds, so a very small share is exceeded.
     pub fn slow(share: f64) -> Self {
         Self::new(Action::Slow(share))
     }
@@ -117,6 +116,14 @@ impl Fault {
     /// Delays each disk sync on the target nodes by `delay`. Requires a test with `disks`.
     pub fn delay_syncs(delay: Duration) -> Self {
         Self::new(Action::DelaySyncs(delay))
+    }
+
+    /// Lets this time [pass](peer_runtime::Clock::skip) on the nodes, so that their leases and time-outs end early.
+    /// Needs `clocks`.
+    ///
+    /// The end of the fault undoes nothing. So the skips of a node add up, and its wall clock stays ahead of the others.
+    pub fn skip_clock(by: Duration) -> Self {
+        Self::new(Action::Clock(ClockFault::Skip(by)))
     }
 
     /// Makes the wall clock of the nodes jump forward, and back again when the fault ends. Needs `clocks`.

@@ -137,6 +137,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         "ring" => Action::Ring,
         "delay_syncs" => Action::DelaySyncs(limited(take_time(&mut rest)?)?),
         "delay" => Action::Delay(limited(take_time(&mut rest)?)?),
+        "skip_clock" => clock(ClockFault::Skip(take_time(&mut rest)?))?,
         "advance_clock" => clock(ClockFault::Advance(take_time(&mut rest)?))?,
         "set_back_clock" => clock(ClockFault::SetBack(take_time(&mut rest)?))?,
         "drift_clock" => clock(ClockFault::Drift(take_rate(&mut rest)?))?,
@@ -161,7 +162,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
             let all = "wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, delay_syncs TIME, isolate, \
                 partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
                 advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock TIME every TIME, \
-                custom NAME, repeat, client_patience, client_pace, start or end";
+                skip_clock TIME, custom NAME, repeat, client_patience, client_pace, start or end";
             return Err(format!("a line must begin with {all}"));
         }
     };

@@ -102,9 +102,11 @@ impl<'a> Player<'a> {
         }
     }
 
-    /// Warns of the roles that the default faults, or a campaign, have looked for in vain.
+    /// Warns of the roles that the default faults, a campaign or a regression test have looked for in vain.
     fn doubt_roles(&self, plan: &Plan) {
-        for (role, was_found) in self.roles.asked.take().into_iter().filter(|_| plan.is_drawn) {
+        for (role, was_found) in
+            self.roles.asked.take().into_iter().filter(|_| plan.is_drawn || plan.schedule.repeat.is_some())
+        {
             let mut assumed = plan.schedule.steps.iter().flat_map(|step| &step.holders);
             if self.trial.round().is_some() || assumed.any(|holder| holder.role.eq_ignore_ascii_case(&role)) {
                 self.doubt(Doubt::RoleNotFound(role), !was_found);

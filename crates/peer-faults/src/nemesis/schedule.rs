@@ -17,7 +17,7 @@ use crate::history::Manner;
 pub(super) const MAGIC: &str = "peer schedule";
 /// The versions of the format. Version 2 adds `torn_power_off`. Version 3 adds `start`, `ring`, `flip_bit`,
 /// `truncate` and `custom`. Version 4 adds `slow`, `when` and `where`. Version 5 adds the faults of clocks. Version 6
-/// adds `repeat`, `client_patience`, `client_pace`, `same node` and `when syncing`. A schedule is written
+/// adds `repeat`, `client_patience`, `client_pace`, `skip_clock`, `same node` and `when syncing`. A schedule is written
 /// in the first version that can express it.
 pub(super) const VERSIONS: [&str; 6] = ["1", "2", "3", "4", "5", "6"];
 /// The maximum value of a duration in a schedule, except for the jump of a clock.
@@ -206,6 +206,7 @@ impl Step {
     fn version(&self) -> usize {
         match self.action {
             _ if self.target == Target::Same || matches!(self.event(), Some(Event::Sync(Moment::Before, _))) => 6,
+            Action::Clock(ClockFault::Skip(_)) => 6,
             Action::Clock(_) => 5,
             _ if self.trigger.is_some() || !self.holders.is_empty() => 4,
             Action::Slow(_) => 4,

@@ -252,13 +252,14 @@ impl Rounds<'_> {
 
     /// Returns what no round has tested so far, unless the test expects that.
     fn untested(&self, expected: &Expected) -> Vec<Doubt> {
-        if expected.policy.allows(Warning::Fault) { Vec::new() } else { self.tally.lock().untested.doubts().to_vec() }
+        let is_expected = |doubt: &Doubt| expected.policy.allows(Warning::of_doubt(doubt));
+        self.tally.lock().untested.doubts().iter().filter(|doubt| !is_expected(doubt)).cloned().collect()
     }
 
     /// Returns the warnings about what the whole campaign has not tested.
     fn doubts(&self, expected: &Expected) -> Vec<String> {
         let mut lines: Vec<_> =
-            self.untested(expected).iter().map(|it| format!("warning ({}): {it}", Warning::Fault)).collect();
+            self.untested(expected).iter().map(|it| format!("warning ({}): {it}", Warning::of_doubt(it))).collect();
         let has_starved = self.time_left().is_zero()
             && self.tally.lock().summary.findings.is_empty()
             && expected.has_time

@@ -76,7 +76,8 @@ impl Shrinking {
     /// `progress` gets a line about the run. A run that fails with another cause leaves a bundle, but no result: the test
     /// may rightly fail without its faults.
     pub(super) fn run(&self, job: Job, attempting: &Attempting<'_>, progress: &dyn Fn(String)) {
-        let is_about_faults = self.cause == Cause::Warned(Warning::hint(&[Warning::Fault]));
+        let kinds = [&[Warning::Fault][..], &[Warning::Clock], &[Warning::Fault, Warning::Clock]];
+        let is_about_faults = kinds.iter().any(|kinds| self.cause == Cause::Warned(Warning::hint(kinds)));
         let (candidate, is_probe) = (Some(job.schedule.clone()), job.is_probe);
         let trial = Trial { candidate, is_probe, round_seed: self.seed, ..Trial::default() };
         let ran = Ran::new(attempting, trial, if is_about_faults { Voice::Quiet } else { Voice::Lenient });

@@ -50,7 +50,7 @@ pub(super) struct Running {
 /// returned.
 struct Recurrence {
     count: Arc<AtomicU64>,
-    _tracer: Option<Arc<Tracer>>,
+    _tracer: Option<Tracer>,
 }
 
 impl HandlerHistory {

@@ -18,7 +18,7 @@ use super::search::Search;
 use super::tracing::{CheckDepth, Condition};
 use super::tracing::{Tracing, is_traceable};
 use crate::os::processes::{self, Seen};
-use crate::os::tracer::{Difference, Tracer};
+use crate::os::tracer::{self, Difference, Tracer};
 use crate::os::{self, Stop, StopCause};
 use crate::traced::{Handler, InHandler};
 
@@ -26,7 +26,7 @@ use crate::traced::{Handler, InHandler};
 pub struct CrashWatch {
     pid: u32,
     may_trace: bool,
-    tracer: Option<Arc<Tracer>>,
+    tracer: Option<Tracer>,
     observed: Arc<Mutex<Observed>>,
     history: Mutex<HandlerHistory>,
 }
@@ -51,8 +51,7 @@ impl CrashWatch {
 
     /// Whether the tracer knows that a signal has stopped the process.
     pub fn is_stopped(&self) -> bool {
-        // A shell with a clock has a tracer that is not that of this watch.
-        self.tracer.clone().or_else(|| Tracer::of(self.pid)).is_some_and(|tracer| tracer.facts().is_stopped)
+        tracer::is_stopped(self.pid)
     }
 
     /// Whether the tracer has seen that the process is ending abnormally.

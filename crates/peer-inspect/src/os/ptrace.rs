@@ -23,7 +23,7 @@ pub(crate) enum StopCause {
     Exit,
     /// The thread has executed another program.
     Exec,
-    /// The thread has started another thread, or a process that sends no SIGCHLD on exit.
+    /// The thread has started another thread or a process, which is traced, too.
     Clone,
     /// A signal such as SIGSTOP has stopped the thread's process.
     JobControl,
@@ -46,6 +46,13 @@ pub(super) enum Waited {
     Gone(u32),
 }
 
+impl Waited {
+    pub(super) fn tid(&self) -> u32 {
+        let (Self::Stopped(Stop { tid, .. }) | Self::Gone(tid)) = self;
+        *tid
+    }
+}
+
 #[derive(Clone, Copy)]
 pub(super) enum Resume {
     Freely,
@@ -54,13 +61,33 @@ pub(super) enum Resume {
     Untraced,
 }
 
-/// Attaches to a thread without stopping it. With `is_lasting`, the kernel also reports when the thread exits or starts
-/// a thread.
-pub(super) fn seize(tid: u32, is_lasting: bool) -> bool {
-    let events = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT;
-    let options = libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC | if is_lasting { events } else { 0 };
+/// The offspring of a traced thread that the kernel traces, too.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Follows {
+    #[default]
+    Nothing,
+    /// New threads. The kernel also reports when a thread exits.
+    Threads,
+    /// New threads and processes.
+    Forks,
+}
+
+impl Follows {
+    fn options(self) -> usize {
+        let threads = libc::PTRACE_O_TRACECLONE | libc::PTRACE_O_TRACEEXIT;
+        let events = match self {
+            Self::Nothing => 0,
+            Self::Threads => threads,
+            Self::Forks => threads | libc::PTRACE_O_TRACEFORK | libc::PTRACE_O_TRACEVFORK,
+        };
+        (libc::PTRACE_O_TRACESYSGOOD | libc::PTRACE_O_TRACEEXEC | events) as usize
+    }
+}
+
+/// Attaches to a thread without stopping it.
+pub(super) fn seize(tid: u32, follows: Follows) -> bool {
     // SAFETY: the data argument of `PTRACE_SEIZE` is an integer, not a pointer.
-    unsafe { request(libc::PTRACE_SEIZE, tid, options as usize) }
+    unsafe { request(libc::PTRACE_SEIZE, tid, follows.options()) }
 }
 
 /// Makes a traced thread stop. That interrupts its system call, as a signal does.
@@ -96,6 +123,14 @@ pub(super) fn poll(tid: u32) -> Option<Waited> {
     wait_for(tid.cast_signed(), libc::WNOHANG).unwrap_or(Some(Waited::Gone(tid)))
 }
 
+/// Whether the calling thread traces `tid`, or has yet to learn of its end.
+#[cfg(exec)]
+pub(super) fn is_traced(tid: u32) -> bool {
+    let options = libc::WEXITED | libc::WNOHANG | libc::WNOWAIT | libc::__WALL | libc::__WNOTHREAD;
+    // SAFETY: zeroes are a valid `siginfo_t`, which the kernel fills in.
+    unsafe { libc::waitid(libc::P_PID, tid, &mut zeroed(), options) == 0 }
+}
+
 /// Returns the current stop of a thread, even if `waitpid` has already reported that stop.
 pub(super) fn current_stop(tid: u32) -> Option<Stop> {
     let info = signal_info(tid)?;
@@ -129,7 +164,7 @@ impl Stop {
             (0, signal) => StopCause::Signal(signal),
             (libc::PTRACE_EVENT_EXIT, _) => StopCause::Exit,
             (libc::PTRACE_EVENT_EXEC, _) => StopCause::Exec,
-            (libc::PTRACE_EVENT_CLONE, _) => StopCause::Clone,
+            (libc::PTRACE_EVENT_CLONE | libc::PTRACE_EVENT_FORK | libc::PTRACE_EVENT_VFORK, _) => StopCause::Clone,
             (_, libc::SIGTRAP) => StopCause::Trap,
             _ => StopCause::JobControl,
         };
@@ -161,6 +196,11 @@ impl Stop {
         // SAFETY: `PTRACE_GETEVENTMSG` writes a `c_ulong`, which is the type of `message`.
         unsafe { request(libc::PTRACE_GETEVENTMSG, self.tid, (&raw mut message).expose_provenance()) }
             .then_some(message as u32)
+    }
+
+    pub(super) fn follow(&self, follows: Follows) {
+        // SAFETY: the data argument of `PTRACE_SETOPTIONS` is an integer.
+        unsafe { request(libc::PTRACE_SETOPTIONS, self.tid, follows.options()) };
     }
 
     /// Resumes the thread as if it had no tracer: it receives its signal, or stays in a job-control stop. Returns false

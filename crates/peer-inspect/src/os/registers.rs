@@ -77,6 +77,11 @@ impl Call {
         Self(libc::user_regs_struct { rip, rax: number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..self.0 })
     }
 
+    /// Returns the registers for another system call in place of the present one.
+    pub(super) fn replaced(self, number: i64, [rdi, rsi, rdx, r10, r8, r9]: [u64; 6]) -> Self {
+        Self(libc::user_regs_struct { orig_rax: number.cast_unsigned(), rdi, rsi, rdx, r10, r8, r9, ..self.0 })
+    }
+
     /// Marks the thread as not being in a system call. This keeps a later stop from changing the system call's result.
     pub(super) fn finished(self) -> Self {
         Self(libc::user_regs_struct { orig_rax: u64::MAX, ..self.0 })
@@ -102,6 +107,10 @@ impl Call {
     }
 
     pub(super) fn with_result(self, _: i64) -> Self {
+        self
+    }
+
+    pub(super) fn replaced(self, _: i64, _: [u64; 6]) -> Self {
         self
     }
 

@@ -6,6 +6,7 @@
 //! | a node is down or paused | every peer of the test, except a tool |
 //! | nothing listens on a port | a port in `ports`, `Ready::Tcp` or `Ready::Http` of a running node on this machine, if no process has a TCP listener or a UDP socket on it |
 //! | the test's last faults | its last three stops, kills, restarts, signals, pauses, and faults of networks, disks and clocks |
+//! | what does not follow a clock | a test that has changed a clock |
 //! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
 //!
 //! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
@@ -17,6 +18,7 @@ mod messages;
 mod pressure;
 mod sessions;
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -68,6 +70,9 @@ pub struct NodeFacts {
     pub logs: LogFacts,
     /// The newest faults, oldest first.
     pub faults: Vec<Fault>,
+    /// What is known not to follow the clocks. `None` if the test has changed no clock.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub escapes: Option<BTreeSet<String>>,
     /// The addresses of nodes in the failure message.
     pub addresses: Vec<Address>,
 }
@@ -76,7 +81,9 @@ impl NodeFacts {
     pub fn of(Scene { nodes, output, bands, claims, connections, message, until }: Scene<'_>) -> Self {
         let mut faults = faults::all(nodes, output, bands, until);
         let closed = nodes.iter().flat_map(|node| node.closed_ports().map(|port| (node.id.clone(), port.clone())));
+        let mut of_clocks = bands.iter().filter_map(|band| band.escapes.clone()).peekable();
         Self {
+            escapes: of_clocks.peek().is_some().then(|| of_clocks.flatten().collect()),
             pressures: pressures(nodes),
             absent: nodes.iter().filter_map(|node| Some((node.id.clone(), node.absence.clone()?))).collect(),
             closed: closed.collect(),
@@ -95,6 +102,7 @@ impl NodeFacts {
     pub fn stand_out(&self) -> bool {
         let Self { pressures, absent, closed, sessions, logs, .. } = self;
         !(pressures.is_empty() && absent.is_empty() && closed.is_empty() && sessions.is_empty())
+            || self.escapes.as_ref().is_some_and(|escapes| !escapes.is_empty())
             || logs.shown.iter().any(|fact| fact.kind <= Kind::PeriodicError)
     }
 

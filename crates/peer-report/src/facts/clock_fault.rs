@@ -1,4 +1,4 @@
-//! The faults of a node's wall clock.
+//! The faults of a node's clock.
 
 use std::fmt;
 use std::time::Duration;
@@ -11,6 +11,8 @@ const LONGEST: Duration = Duration::from_secs(200 * 365 * 24 * 60 * 60);
 pub enum ClockFault {
     Advance(Duration),
     SetBack(Duration),
+    /// Time passes, also on the monotonic clock. This cannot be undone.
+    Skip(Duration),
     /// The clock runs at this multiple of its true rate.
     Drift(f64),
     /// The clock is ahead by `by` during every other `period`.
@@ -27,7 +29,7 @@ impl ClockFault {
             Self::Drift(rate) if !(0.001..=1000.0).contains(&rate) => {
                 "the rate must be between 0.001 and 1000; a clock that is 5 % fast has the rate 1.05"
             }
-            Self::Advance(by) | Self::SetBack(by) | Self::Strobe { by, .. } if by >= LONGEST => {
+            Self::Advance(by) | Self::SetBack(by) | Self::Skip(by) | Self::Strobe { by, .. } if by >= LONGEST => {
                 "a clock cannot jump by 200 years or more"
             }
             Self::Strobe { period, .. } if period.is_zero() || period >= LONGEST => {
@@ -44,6 +46,7 @@ impl fmt::Display for ClockFault {
         match *self {
             Self::Advance(by) => write!(f, "advance_clock {}", in_one_unit(by)),
             Self::SetBack(by) => write!(f, "set_back_clock {}", in_one_unit(by)),
+            Self::Skip(by) => write!(f, "skip_clock {}", in_one_unit(by)),
             Self::Drift(rate) => write!(f, "drift_clock {rate}"),
             Self::Strobe { by, period } => write!(f, "strobe_clock {} every {}", in_one_unit(by), in_one_unit(period)),
         }

@@ -64,4 +64,7 @@ pub struct BandSpan {
     pub at: Duration,
     pub took: Duration,
     pub is_healed: bool,
+    /// For a change of clocks, what is known not to follow them.
+    #[serde(skip)]
+    pub escapes: Option<Vec<String>>,
 }

@@ -13,6 +13,8 @@ use crate::foreign::titles::Work;
 
 /// The maximum number of resource pressures that get their own line.
 const PRESSURES: usize = 3;
+/// The maximum number of lines about what does not follow a clock. The output of the nodes has them all.
+const ESCAPES: usize = 3;
 
 /// Renders the facts, the most telling first. Returns no lines if all nodes are healthy.
 pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
@@ -30,6 +32,7 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
     lines.extend(locked.into_iter().map(session).chain(new.iter().map(logged)));
     lines.extend(absent(&facts.absent).into_iter().chain(closed(&facts.closed)));
     lines.extend(sessions.into_iter().map(session).chain(logs.iter().map(logged)));
+    lines.extend(facts.escapes.iter().flatten().take(ESCAPES).cloned());
     if facts.logs.left_out > 0 {
         lines.push(format!(
             "the output has {} with a warning or an error",
@@ -39,6 +42,9 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
     if !facts.faults.is_empty() {
         lines
             .push(format!("the test's last faults: {}", facts.faults.iter().map(fault).collect::<Vec<_>>().join("; ")));
+    }
+    if facts.escapes.is_some() {
+        lines.push("file times stay real, so a node whose clock has moved sees a wrong age for a new file".to_owned());
     }
     lines.extend(facts.addresses.iter().map(|it| format!("in the failure, {}", address(it))));
     lines

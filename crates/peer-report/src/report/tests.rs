@@ -164,8 +164,14 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
         note: String::new(),
     };
     attempt.bundle.violation.rows = [(SpanKind::Ok, 25), (SpanKind::Wrong, 45)].map(row).into();
-    let band =
-        |at| BandSpan { text: format!("cut {at}"), nodes: Vec::new(), at: time(at), took: time(1), is_healed: true };
+    let band = |at| BandSpan {
+        text: format!("cut {at}"),
+        nodes: Vec::new(),
+        at: time(at),
+        took: time(1),
+        is_healed: true,
+        escapes: None,
+    };
     attempt.bands = (10..100).step_by(10).map(band).collect();
     let text = Rendered::new(&report, true).details.text(Palette::Plain);
     let parts = ["cut 10", "cut 20", "cut 40", "cut 50", "early", "rolled back", "late"];

@@ -112,6 +112,7 @@ impl StartOptions {
     pub(crate) fn imply(&mut self) {
         self.disk |= self.fillable || self.incremental_syncs;
         self.own_dir |= self.disk;
+        self.clock |= self.clock_at.is_some();
     }
 
     /// Fixes the choices that must stay the same across restarts: the connection of a peer on another host, the OTP
@@ -220,7 +221,7 @@ impl StartOptions {
     fn verify_devices(&self) -> Result<(), Error> {
         let is_elsewhere =
             || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
-        if self.clock && is_elsewhere() {
+        if (self.clock || self.clock_at.is_some()) && is_elsewhere() {
             return refuse("clock", true, "clock faults work only for a peer on this machine, outside containers");
         }
         if self.disk && is_elsewhere() {

@@ -113,7 +113,7 @@ fn thread_stats(pid: u32) -> impl Iterator<Item = Stat> {
 
 /// Whether the thread with this `stat` file is exiting. A pending SIGKILL counts, since the kernel ends a process by
 /// making SIGKILL pending in each of its threads.
-fn is_thread_exiting(stat: &Stat) -> bool {
+pub fn is_thread_exiting(stat: &Stat) -> bool {
     let [flags, pending] = [Stat::FLAGS, Stat::PENDING_SIGNALS].map(|field| stat.number(field).unwrap_or(0));
     flags & EXITING != 0 || pending >> (rustix::process::Signal::KILL.as_raw() - 1) & 1 == 1
 }
@@ -146,6 +146,11 @@ pub fn own_umask() -> Option<u32> {
 pub fn changed_signals() -> Option<u64> {
     let status = Proc::Own.status().ok()?;
     Some(status.number_in(16, "SigIgn")? | status.number_in(16, "SigCgt")?)
+}
+
+/// Returns the process to which a thread belongs, or `tid` itself if the thread is gone.
+pub fn of_thread(tid: u32) -> u32 {
+    Proc::Id(tid).status().ok().and_then(|status| status.number("Tgid")).map_or(tid, |pid| pid as u32)
 }
 
 /// The short name of a process; empty if it is gone.

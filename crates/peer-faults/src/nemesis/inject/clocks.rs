@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
+use peer_runtime::diag::caveat::Caveat;
+use peer_runtime::faults::clock::Passage;
 use peer_runtime::origin::Peer;
 
 use super::Injector;
-use crate::clock::{ActiveFault, NodeClock};
+use crate::clock::{self, ActiveFault, NodeClock};
 use crate::nemesis::member::NotHealed;
 
 const OPERATION: &str = "a clock fault";
@@ -21,6 +23,15 @@ impl Injector<'_> {
         remark: &str,
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
+        if let ClockFault::Skip(time) = fault {
+            let clocks = hit.iter().map(|node| node.clock().device(OPERATION).cloned()).collect::<Result<Vec<_>, _>>();
+            let skipped = async { clock::skip(clocks?, Passage { time, is_stepped: false }).await };
+            let (band, unread) = skipped.await.map_err(|error| self.not_begun(index, error))?;
+            band.remark(remark);
+            self.last(index, Some(|| {})).await;
+            self.judge_clocks(index, &[&unread], took_effect);
+            return Ok(());
+        }
         let mut active: Vec<Arc<ActiveFault>> = Vec::new();
         let begun = hit
             .iter()
@@ -33,19 +44,23 @@ impl Injector<'_> {
         for (node, fault) in hit.iter().zip(&active) {
             healed = healed.and(on_clock(node, |clock| clock.end(Some(fault))));
         }
-        let is_read = active.iter().any(|fault| fault.unread.standing().is_none());
+        self.judge_clocks(index, &Vec::from_iter(active.iter().map(|fault| &fault.unread)), took_effect);
+        begun.map_err(|error| self.not_begun(index, error))?;
+        healed.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }))
+    }
+
+    fn judge_clocks(&self, index: usize, unread: &[&Caveat], took_effect: impl FnOnce()) {
+        let is_read = unread.iter().any(|caveat| caveat.standing().is_none());
         if is_read || self.is_excused(index) {
-            active.iter().for_each(|fault| fault.unread.withdraw());
+            unread.iter().for_each(|caveat| caveat.withdraw());
         }
         // A fault with a warning of its own needs no second one.
         if is_read || !self.is_excused(index) {
             took_effect();
         }
-        begun.map_err(|error| self.not_begun(index, error))?;
-        healed.map_err(|error| self.not_healed(NotHealed { steps: vec![index], error }))
     }
 }
 
 fn on_clock<T>(node: &Peer, act: impl FnOnce(&NodeClock) -> Result<T, Error>) -> Result<T, Error> {
-    act(NodeClock::of(node.clock().device(OPERATION)?)).map_err(|error| error.on(node.node()))
+    act(NodeClock::of(&**node.clock().device(OPERATION)?)).map_err(|error| error.on(node.node()))
 }

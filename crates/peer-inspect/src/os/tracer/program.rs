@@ -7,9 +7,9 @@ use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::Call;
 
 /// A suspended `execve`, and what is to happen to its program.
-pub trait Execution: Send + Sync {
-    /// Lets the `execve` run.
-    fn release(&self);
+pub trait Execution: Send {
+    /// Learns whether the thread is traced, and lets the `execve` run.
+    fn release(&mut self, attached: io::Result<()>);
 
     /// Runs if the `execve` has succeeded.
     fn prepare(&self, program: &mut NewProgram);
@@ -95,7 +95,8 @@ impl NewProgram {
     }
 }
 
-/// Waits for the next event of the threads `tids`. Returns `None` if none of them is traced any more.
+/// Waits for the next event of the only thread in `tids`, or else of any thread. Returns `None` if none of `tids` is
+/// traced any more.
 ///
 /// Another thread of this process may consume a stop by waiting for any child. So the alarm of the calling thread must
 /// be ringing, and each ring causes a search for such a stop.
@@ -108,5 +109,6 @@ pub(super) fn next_event(tids: &[u32]) -> Option<Waited> {
         if let Some(stop) = tids.iter().find_map(|tid| ptrace::current_stop(*tid)) {
             return Some(ptrace::poll(stop.tid).unwrap_or(Waited::Stopped(stop)));
         }
+        tids.iter().find(|tid| ptrace::is_traced(**tid))?;
     }
 }

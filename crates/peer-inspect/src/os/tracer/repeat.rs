@@ -8,7 +8,10 @@
 //! Leaving the threads that receive such signals untraced would be simpler, but would lose the crash location of every
 //! main thread.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
+
+use peer_base::util::mutex::Mutex;
 
 use super::blocking::{self, IN_PROGRESS, INTERRUPTED, Wait};
 use crate::os::ptrace;
@@ -18,10 +21,20 @@ use crate::os::registers::Call;
 const RESTART: i64 = -514;
 /// `ERESTARTSYS` of the kernel: the result of a transfer that has no time-out and is interrupted by a signal.
 pub(super) const RESTART_BY_ACTION: i64 = -512;
-/// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
-const RESTART_ALWAYS: i64 = -513;
 /// The kernel may end a timed wait late, by up to this duration plus one eighth of the time-out.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
+
+/// The threads that have a [`Repeat`].
+pub(super) static REPEATING: Mutex<BTreeSet<u32>> = Mutex::new(BTreeSet::new());
+
+/// Keeps a thread in [`REPEATING`].
+struct Listed(u32);
+
+impl Drop for Listed {
+    fn drop(&mut self) {
+        REPEATING.lock().remove(&self.0);
+    }
+}
 
 /// An interrupted system call that the tracer makes a thread repeat.
 pub(super) struct Repeat {
@@ -30,6 +43,7 @@ pub(super) struct Repeat {
     /// The call's original deadline, and the result that it returns on time-out.
     limit: Option<(Instant, i64)>,
     phase: Phase,
+    _listed: Listed,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -70,7 +84,10 @@ impl Repeat {
                 began.checked_add(limit).map(|deadline| (deadline, result))
             }
         };
-        Repair::Followed(Box::new(Self { call, limit, phase: Phase::Interrupted }.at_needless_stop(tid)))
+        REPEATING.lock().insert(tid);
+        Repair::Followed(Box::new(
+            Self { call, limit, phase: Phase::Interrupted, _listed: Listed(tid) }.at_needless_stop(tid),
+        ))
     }
 
     /// Hides the interruption of a system call just before the tracer detaches. This is best effort, because the tracer
@@ -150,14 +167,28 @@ impl Repeat {
     }
 }
 
-/// Restarts a call that a signal could interrupt only because the seccomp filter of a clock had suspended it.
+/// Restarts a call that a signal could interrupt only because the seccomp filter of a clock had suspended it. A wait
+/// keeps its `EINTR`, unless the kernel would also have stored the remaining time.
+#[cfg(exec)]
+#[allow(non_upper_case_globals, reason = "the names of libc")]
 pub(super) fn restart_suspended(tid: u32, call: &Call) {
-    use libc::{SYS_clock_gettime, SYS_execve, SYS_execveat, SYS_gettimeofday, SYS_timer_settime, SYS_timerfd_settime};
-    let calls = [SYS_execve, SYS_execveat, SYS_clock_gettime, SYS_gettimeofday, SYS_timerfd_settime, SYS_timer_settime];
-    if call.result() == RESTART_BY_ACTION && calls.contains(&call.number()) {
+    use libc::*;
+    /// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
+    const RESTART_ALWAYS: i64 = -513;
+    let must_restart = match (call.number(), call.arguments()) {
+        (SYS_nanosleep, [time, rest, ..]) | (SYS_clock_nanosleep, [_, _, time, rest, ..]) => rest != 0 && rest != time,
+        (SYS_execve | SYS_execveat | SYS_rt_sigaction | SYS_ptrace | SYS_io_uring_setup, _) => true,
+        (SYS_clock_gettime | SYS_gettimeofday | SYS_time | SYS_adjtimex | SYS_clock_adjtime, _) => true,
+        (SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer | SYS_alarm, _) => true,
+        _ => false,
+    };
+    if must_restart && call.result() == RESTART_BY_ACTION {
         call.with_result(RESTART_ALWAYS).write(tid);
     }
 }
+
+#[cfg(not(exec))]
+pub(super) fn restart_suspended(_: u32, _: &Call) {}
 
 fn restart(tid: u32, call: Call, outcome: Repair) -> Repair {
     call.with_result(RESTART).write(tid);

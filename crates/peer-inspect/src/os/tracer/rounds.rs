@@ -24,8 +24,14 @@ pub(super) struct Rounds {
     sampled: usize,
 }
 
+impl Default for Rounds {
+    fn default() -> Self {
+        Self::new(Instant::now())
+    }
+}
+
 impl Rounds {
-    pub(super) fn new(now: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         Self { last: now, cpu_time: None, idle_since: now, sampled: 0 }
     }
 

@@ -1,24 +1,22 @@
-//! The main loop of a tracing thread. It resumes each stopped thread so that the thread behaves as it would without a
-//! tracer.
+//! The tracing of one process. It resumes each stopped thread so that the thread behaves as it would without a tracer.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io;
-use std::sync::{Arc, mpsc};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::Deadline;
 
-use super::alarm::Alarm;
 use super::blocking;
-#[cfg(exec)]
-use super::program::{self, Execution, NewProgram};
+use super::editor::{self, Editor};
+use super::reasons::{Observer, Reasons};
 use super::repeat::{self, Repair, Repeat};
 use super::rounds::{Rounds, THREADS_IN_TURN};
-use super::shared::{Difference, Facts, HaltRequest, Request, TracerState};
+use super::shared::{Difference, Facts, HaltRequest};
 use super::sleeps::Sleep;
 use crate::os::processes::Seen;
 use crate::os::procfs::Proc;
-use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
+use crate::os::ptrace::{self, Follows, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
 use crate::os::{CRASH_SIGNALS, cpu_time, motion};
@@ -28,41 +26,44 @@ use crate::os::{CRASH_SIGNALS, cpu_time, motion};
 const FAULTS: u32 = 100;
 const REST: Duration = Duration::from_millis(250);
 
-pub(super) type Observer = Box<dyn FnMut(&Stop) -> bool + Send>;
-
+#[derive(Default)]
 pub(super) struct Session {
     pid: u32,
-    /// The start time of the process. It is used to detect that the pid was reused while no thread was traced.
-    started: Option<u64>,
-    /// The shared state and the observer callback, if the session traces the process continuously. `None` for a session
-    /// that stops threads only once.
-    lasting: Option<(Arc<TracerState>, Observer)>,
+    facts: Arc<Mutex<Facts>>,
+    reasons: Reasons,
     threads: BTreeMap<u32, Thread>,
     /// The interrupted system calls that are being repeated, by thread id.
     repeats: HashMap<u32, Repeat>,
+    /// A thread with an entry stays traced until its next stop, even if the list is empty.
+    editors: HashMap<u32, Vec<Box<dyn Editor>>>,
+    /// The new processes that need sessions of their own, and whether each has inherited the guard.
+    forks: Vec<(u32, bool)>,
     /// Whether the process is still stopped by the initial SIGSTOP, which makes it wait for the tracer to attach.
     is_held: bool,
-    /// Whether each thread is detached at its next stop.
-    is_leaving: bool,
     /// Whether the kernel has started to refuse ptrace requests. The process can then resume only when the tracing
     /// thread exits.
     is_refused: bool,
-    /// Whether no thread has stopped since the last round.
-    is_quiet: bool,
+    rounds: Rounds,
+    /// The number of rounds since the last stop of a thread.
+    quiet_rounds: u32,
     /// The signals that have arrived since the last round, and those of them that the process ignores.
     signals: u64,
     ignored: u64,
-    /// The time at which the tracer reattaches to threads that exceeded the fault limit.
-    rest_ends: Option<Instant>,
+    rest: Option<Rest>,
     /// The id of the last thread that was sampled in round-robin order.
     turn: u32,
 }
 
+/// The time for which the threads that exceeded the fault limit run untraced.
+struct Rest {
+    ends: Instant,
+    /// The start time of the process. It is used to detect that the pid was reused while no thread was traced.
+    started: Option<u64>,
+}
+
 #[derive(Default)]
 struct Thread {
-    /// Whether the thread is known to belong to the traced process. A traced thread can belong to another process,
-    /// because the kernel also attaches the tracer to new processes that `clone` creates.
-    is_member: bool,
+    follows: Follows,
     /// Whether the thread has reached its exit stop, after which it never stops again.
     has_exited: bool,
     /// Whether a signal has ever interrupted a system call of this thread.
@@ -74,112 +75,148 @@ struct Thread {
 }
 
 impl Session {
+    pub(super) fn new(pid: u32, facts: Arc<Mutex<Facts>>) -> Self {
+        Self { pid, facts, ..Self::default() }
+    }
+
     /// Traces all threads of a process that is stopped by SIGSTOP, or just the thread `only` of a running process.
     /// Returns `None` if the kernel refuses to attach.
-    pub(super) fn lasting(pid: u32, only: Option<u32>, shared: Arc<TracerState>, observe: Observer) -> Option<Self> {
-        let (started, lasting) = (Seen::read(pid).map(|process| process.started), Some((shared, observe)));
-        let mut session = Self { started, lasting, is_held: only.is_none(), is_leaving: false, ..Self::brief(pid) };
-        match only {
-            Some(tid) => drop(session.seize(tid)),
-            None => session.seize_all(),
+    pub(super) fn observe(&mut self, only: Option<u32>, observer: Observer) -> Option<Arc<Mutex<Facts>>> {
+        self.reasons.observers.push(observer);
+        if let Some(tid) = only {
+            self.seize(tid);
+        } else {
+            self.is_held = true;
+            self.record(|facts| facts.has_gaps = false);
+            self.seize_all();
         }
-        (!session.threads.is_empty()).then_some(session)
+        (!self.threads.is_empty()).then(|| Arc::clone(&self.facts))
     }
 
-    /// A session for one [`halt`](Self::halt).
-    pub(super) fn brief(pid: u32) -> Self {
-        let (threads, repeats, started, lasting, rest_ends, is_refused) = Default::default();
-        let (is_held, is_leaving, is_quiet) = (false, true, false);
-        Self {
-            pid,
-            started,
-            lasting,
-            threads,
-            repeats,
-            is_held,
-            is_leaving,
-            is_refused,
-            is_quiet,
-            signals: 0,
-            ignored: 0,
-            rest_ends,
-            turn: 0,
+    pub(super) fn dismiss(&mut self, id: u64) {
+        self.reasons.observers.retain(|observer| observer.id != id);
+        self.quiet_rounds = 0;
+    }
+
+    /// Takes over a new process, to which the kernel has attached the tracer of its parent.
+    pub(super) fn begin_as_fork(&mut self, is_guarded: bool) {
+        self.threads.insert(self.pid, Thread::default());
+        if is_guarded {
+            self.reasons.guard();
         }
     }
 
-    /// Handles stops and requests until the process has exited or the tracer has detached from it.
-    pub(super) fn follow(mut self, alarm: &Alarm, requests: &mpsc::Receiver<Request>) {
-        let (mut rounds, mut alarm_at) = (Rounds::new(Instant::now()), None);
-        while !self.is_refused {
-            let now = Instant::now();
-            if rounds.next(self.is_urgent()) <= now {
-                // If the session is over, leave the loop. The tracing thread then exits, which detaches the remaining
-                // idle threads without waking them.
-                if !self.round(rounds.begin(now, cpu_time::of_process(self.pid), self.threads.len())) {
-                    break;
-                }
-            }
-            for (tid, repeat) in &mut self.repeats {
-                if repeat.deadline().is_some_and(|deadline| deadline <= now) {
-                    repeat.expire(*tid);
-                }
-            }
-            let next_round = rounds.next(self.is_urgent());
-            let due = self.repeats.values().filter_map(Repeat::deadline).fold(next_round, Instant::min);
-            if alarm_at.replace(due) != Some(due) {
-                alarm.set(due.saturating_duration_since(Instant::now()));
-            }
-            // Check for requests only after setting the alarm. A requester sets the alarm after sending its request, so
-            // no request is missed.
-            match requests.try_recv() {
-                Ok(request) => {
-                    self.handle_pending();
-                    match request {
-                        Request::Halt(request) => self.halt(request),
-                        // The requester waits for the answer.
-                        #[cfg(exec)]
-                        Request::Exec(tid, execution, answer) => drop(answer.send(self.exec(tid, &*execution, alarm))),
-                    }
-                    alarm_at = None;
-                    continue;
-                }
-                Err(mpsc::TryRecvError::Disconnected) if !self.is_leaving => {
-                    self.leave(None);
-                    continue;
-                }
-                Err(_) => {}
-            }
-            match ptrace::wait() {
-                Ok(waited) => self.handle(waited),
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => alarm_at = None,
-                Err(_) if self.rest_ends.is_none() || self.is_leaving => break,
-                Err(_) => {
-                    alarm.wait();
-                    alarm_at = None;
-                }
-            }
+    #[cfg(exec)]
+    pub(super) fn guard(&mut self) {
+        if !self.is_guarded() {
+            self.reasons.guard();
+            // What the tracer follows can be changed only at a stop.
+            self.threads.keys().for_each(|tid| _ = ptrace::interrupt(*tid));
+            self.seize_all();
         }
-        alarm.turn_off();
-        self.record(|facts| facts.is_stopped = false);
     }
 
-    /// Stops the requested threads, and keeps them stopped until the requester releases them.
-    pub(super) fn halt(&mut self, request: HaltRequest) {
+    /// Ends the guard, and detaches the threads now. Returns false if an observer needs them.
+    #[cfg(exec)]
+    pub(super) fn detach_all_but(&mut self, tid: u32) -> bool {
+        /// A thread may stop at the beginning of a call, at its end, and for the interruption.
+        const STOPS: usize = 3;
+        self.reasons.is_guarded = false;
+        if !self.is_leaving() {
+            return false;
+        }
+        self.editors.remove(&tid);
+        for _ in 0..STOPS {
+            let mut others = self.tids().into_iter().filter(|other| *other != tid).collect();
+            for waited in self.stop(&mut others, peer_base::util::timeouts::STOPPED) {
+                if matches!(&waited, Waited::Stopped(stop) if stop.cause != StopCause::Call) {
+                    self.editors.remove(&waited.tid());
+                    self.repeats.remove(&waited.tid()).into_iter().for_each(|repeat| repeat.at_signal(waited.tid()));
+                }
+                self.handle(waited);
+            }
+        }
+        true
+    }
+
+    /// Adds an editor for a thread that has been interrupted.
+    #[cfg(exec)]
+    pub(super) fn add_editor(&mut self, tid: u32, editor: Box<dyn Editor>) {
+        if !self.threads.entry(tid).or_default().has_exited {
+            self.editors.entry(tid).or_default().push(editor);
+        }
+    }
+
+    pub(super) fn take_forks(&mut self) -> Vec<(u32, bool)> {
+        std::mem::take(&mut self.forks)
+    }
+
+    pub(super) fn tids(&self) -> Vec<u32> {
+        self.threads.keys().copied().collect()
+    }
+
+    pub(super) fn traces(&self, tid: u32) -> bool {
+        self.threads.contains_key(&tid)
+    }
+
+    pub(super) fn is_guarded(&self) -> bool {
+        self.reasons.is_guarded
+    }
+
+    pub(super) fn is_refused(&self) -> bool {
+        self.is_refused
+    }
+
+    /// Whether the process has ended, or has no use for its tracer and has not stopped for a whole round.
+    pub(super) fn is_over(&self) -> bool {
+        match self.is_leaving() {
+            true => self.quiet_rounds > 1 && self.repeats.is_empty() && self.editors.is_empty(),
+            false => self.threads.is_empty() && self.rest.is_none(),
+        }
+    }
+
+    /// Whether each thread is detached at its next stop.
+    fn is_leaving(&self) -> bool {
+        self.reasons.follows() == Follows::Nothing
+    }
+
+    /// Does the work that is due, and returns when there is more.
+    pub(super) fn keep_time(&mut self, now: Instant) -> Instant {
+        if self.rounds.next(self.is_urgent()) <= now {
+            let samples_threads = self.rounds.begin(now, cpu_time::of_process(self.pid), self.threads.len());
+            self.round(samples_threads);
+        }
+        for (tid, repeat) in &mut self.repeats {
+            if repeat.deadline().is_some_and(|deadline| deadline <= now) {
+                repeat.expire(*tid);
+            }
+        }
+        self.repeats.values().filter_map(Repeat::deadline).fold(self.rounds.next(self.is_urgent()), Instant::min)
+    }
+
+    /// Stops threads, and returns their events. Those that have not stopped within `limit` stay in `running`.
+    fn stop(&mut self, running: &mut Vec<u32>, limit: Duration) -> Vec<Waited> {
         // Ask all threads to stop before waiting for any of them.
-        let mut running = request.tids.clone();
         running.retain(|tid| {
             self.seize(*tid);
             self.threads.get(tid).is_none_or(|thread| !thread.has_exited) && ptrace::interrupt(*tid)
         });
-        let (deadline, mut stops) = (Deadline::after(request.limit), Vec::new());
+        let (deadline, mut stops) = (Deadline::after(limit), Vec::new());
         loop {
             running.retain(|tid| self.poll(*tid).map(|waited| stops.push(waited)).is_none());
             if running.is_empty() || deadline.left().is_zero() {
-                break;
+                return stops;
             }
             // Busy-wait, because `waitpid` cannot wait for just this set of threads. Stopping takes only microseconds.
             std::thread::yield_now();
         }
+    }
+
+    /// Stops the requested threads, and keeps them stopped until the requester releases them.
+    pub(super) fn halt(&mut self, request: HaltRequest) {
+        self.handle_pending();
+        let mut running = request.tids.clone();
+        let stops = self.stop(&mut running, request.limit);
         let stopped =
             || stops.iter().filter_map(|waited| if let Waited::Stopped(stop) = waited { Some(stop) } else { None });
         let was_stopped = stopped().any(|stop| stop.cause == StopCause::JobControl);
@@ -188,58 +225,20 @@ impl Session {
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }
 
-    /// Follows a thread through its suspended `execve`. Returns false, and leaves the thread suspended, if it cannot be
-    /// traced.
-    #[cfg(exec)]
-    pub(super) fn exec(&mut self, tid: u32, execution: &dyn Execution, alarm: &Alarm) -> bool {
-        self.seize(tid);
-        // If `execve` fails, the interruption stops the thread on its way back.
-        if !ptrace::interrupt(tid) {
-            return false;
-        }
-        // The interruption wakes the thread for a moment. Some kernels discard an answer that arrives in that moment.
-        let deadline = Deadline::after(peer_base::util::timeouts::STOPPED);
-        while crate::os::run_state(tid) == Some(crate::os::RunState::Runnable) && !deadline.left().is_zero() {
-            std::thread::park_timeout(Duration::from_micros(10));
-        }
-        execution.release();
-        alarm.set(peer_base::util::timeouts::LOOK_AGAIN);
-        // `execve` waits until the tracer has handled the exits of the other threads, and gives this thread the id `pid`.
-        while let Some(waited) =
-            program::next_event(&self.threads.keys().copied().chain([self.pid]).collect::<Vec<_>>())
-        {
-            let (waited, is_over) = match waited {
-                Waited::Stopped(Stop { cause: StopCause::Exec, .. }) => {
-                    (NewProgram::prepare(self.pid, execution), true)
-                }
-                Waited::Stopped(Stop { tid: other, .. }) | Waited::Gone(other) => (waited, other == tid),
-            };
-            self.handle(waited);
-            if is_over || self.is_refused {
-                break;
-            }
-        }
-        true
-    }
-
     /// Whether rounds must be frequent even if the process is idle. That is so while the session has work to finish,
     /// and for a thread whose next system call will probably be interrupted again.
     fn is_urgent(&self) -> bool {
         let is_exposed = || self.threads.values().any(|thread| thread.is_exposed);
-        !self.is_quiet || self.is_leaving || self.rest_ends.is_some() || is_exposed()
+        self.quiet_rounds <= u32::from(self.is_leaving()) || self.rest.is_some() || is_exposed()
     }
 
-    /// Runs the periodic checks of one round. Returns false if the session is over.
-    fn round(&mut self, samples_threads: bool) -> bool {
+    /// Runs the periodic checks of one round.
+    fn round(&mut self, samples_threads: bool) {
         self.handle_pending();
-        (self.signals, self.ignored) = (0, 0);
-        if std::mem::replace(&mut self.is_quiet, true) && self.is_leaving && self.repeats.is_empty() {
-            return false;
-        }
-        let is_alive = |pid, started| Seen::read(pid).map(|process| process.started) == started;
-        if self.rest_ends.take_if(|at| *at <= Instant::now()).is_some()
-            && !self.is_leaving
-            && is_alive(self.pid, self.started)
+        (self.signals, self.ignored, self.quiet_rounds) = (0, 0, self.quiet_rounds.saturating_add(1));
+        if let Some(rest) = self.rest.take_if(|rest| rest.ends <= Instant::now())
+            && !self.is_leaving()
+            && started(self.pid) == rest.started
         {
             self.seize_all();
         }
@@ -253,7 +252,6 @@ impl Session {
                 thread.sleep.observe(*tid);
             }
         }
-        true
     }
 
     fn seize_all(&mut self) {
@@ -262,16 +260,17 @@ impl Session {
     }
 
     /// Returns false if the thread is traced already, or cannot be traced.
-    fn seize(&mut self, tid: u32) -> bool {
-        let is_new = !self.threads.contains_key(&tid) && ptrace::seize(tid, !self.is_leaving);
+    pub(super) fn seize(&mut self, tid: u32) -> bool {
+        let follows = self.reasons.follows();
+        let is_new = !self.threads.contains_key(&tid) && ptrace::seize(tid, follows);
         if is_new {
-            self.threads.insert(tid, Thread { is_member: true, ..Thread::default() });
+            self.threads.insert(tid, Thread { follows, ..Thread::default() });
         }
         is_new
     }
 
-    fn handle_pending(&mut self) {
-        for tid in self.threads.keys().copied().collect::<Vec<_>>() {
+    pub(super) fn handle_pending(&mut self) {
+        for tid in self.tids() {
             if let Some(waited) = self.poll(tid) {
                 self.handle(waited);
             }
@@ -294,41 +293,42 @@ impl Session {
         })
     }
 
-    fn handle(&mut self, waited: Waited) {
+    pub(super) fn handle(&mut self, waited: Waited) {
         let stop = match waited {
             Waited::Stopped(stop) => stop,
             Waited::Gone(tid) => return self.forget(tid),
         };
-        self.is_quiet = false;
-        let thread = self.threads.entry(stop.tid).or_default();
-        thread.is_member = thread.is_member || ptrace::is_thread_of(self.pid, stop.tid);
-        if !thread.is_member {
-            return self.detach(stop);
+        self.quiet_rounds = 0;
+        let (thread, follows) = (self.threads.entry(stop.tid).or_default(), self.reasons.follows());
+        if std::mem::replace(&mut thread.follows, follows) != follows {
+            stop.follow(follows);
         }
         thread.has_exited = stop.cause == StopCause::Exit;
         thread.faults.0 +=
             u32::from(matches!(stop.cause, StopCause::Signal(signal) if CRASH_SIGNALS.contains(&signal)));
         let has_many_faults = thread.faults.0 > FAULTS;
+        let was_edited = self.edit(&stop);
         self.track(&stop);
         match stop.cause {
             StopCause::Exit => motion::forget(stop.tid),
             StopCause::Signal(signal) => motion::discount(stop.tid, self.ignored & set_of(&[signal]) != 0),
             cause => motion::discount(stop.tid, cause == StopCause::Trap),
         }
-        self.repair(&stop);
-        if self.lasting.as_mut().is_some_and(|(_, observe)| !observe(&stop)) {
-            self.leave(None);
-        }
+        self.repair(&stop, was_edited || !self.is_leaving());
+        self.reasons.show(&stop);
+        self.record(|facts| facts.has_gaps |= self.is_leaving());
         if self.repeats.contains_key(&stop.tid) {
             // The thread's system call is being repeated, so any signal here other than SIGSTOP is one that the process
             // ignores. Discard that signal now. Otherwise it could reach a handler that the process installs before the
             // signal is delivered.
             let is_discarded = matches!(stop.cause, StopCause::Signal(signal) if signal != libc::SIGSTOP);
             self.resume(if is_discarded { Stop { cause: StopCause::Trap, ..stop } } else { stop }, Resume::ToCall);
-        } else if self.is_leaving {
+        } else if self.editors.contains_key(&stop.tid) {
+            self.resume(stop, Resume::ToCall);
+        } else if self.is_leaving() {
             self.detach(stop);
         } else if has_many_faults {
-            self.rest_ends.get_or_insert(Instant::now() + REST);
+            self.rest.get_or_insert_with(|| Rest { ends: Instant::now() + REST, started: started(self.pid) });
             self.record(|facts| facts.has_gaps = true);
             self.note(Difference::ManyFaults);
             self.detach(stop);
@@ -337,17 +337,37 @@ impl Session {
         }
     }
 
+    /// Shows a stop to the editors of its thread. Returns whether it has any.
+    fn edit(&mut self, stop: &Stop) -> bool {
+        let Some(editors) = self.editors.get_mut(&stop.tid) else { return false };
+        let edited = editor::apply(editors, stop);
+        if edited.is_changed {
+            self.repeats.remove(&stop.tid);
+        }
+        if !edited.needs_next_stop {
+            self.editors.remove(&stop.tid);
+        }
+        true
+    }
+
     /// Updates the session's state and the recorded facts from a stop.
     fn track(&mut self, stop: &Stop) {
         match stop.cause {
             // Register the new thread now, because its first stop may never be reported to the tracer.
-            StopCause::Clone => drop(stop.message().map(|tid| self.threads.entry(tid).or_default())),
+            StopCause::Clone => match stop.message() {
+                Some(tid) if ptrace::is_thread_of(self.pid, tid) => drop(self.threads.entry(tid).or_default()),
+                pid => self.forks.extend(pid.map(|pid| (pid, self.reasons.is_guarded))),
+            },
             // After `exec`, all other threads have exited, and this thread's id is now the pid of the process.
             StopCause::Exec => {
                 self.threads.retain(|tid, _| *tid == stop.tid);
                 self.repeats.clear();
+                self.editors.clear();
+                self.reasons.is_guarded = false; // A new program has no signal handlers.
             }
-            StopCause::JobControl => self.record(|facts| facts.is_stopped = !self.is_leaving),
+            StopCause::JobControl => {
+                self.record(|facts| facts.is_stopped = !self.is_leaving() || !self.editors.is_empty())
+            }
             StopCause::Trap => {
                 self.is_held &= stop.tid != self.pid;
                 self.record(|facts| facts.is_stopped = false);
@@ -366,8 +386,8 @@ impl Session {
     }
 
     /// Restarts the thread's system call if this stop has interrupted it. An interruption that would also have happened
-    /// without a tracer is kept.
-    fn repair(&mut self, stop: &Stop) {
+    /// without a tracer is kept. With `may_stay`, the tracer can follow the repeated call to its end.
+    fn repair(&mut self, stop: &Stop, may_stay: bool) {
         let (pid, tid, is_held) = (self.pid, stop.tid, self.is_held);
         let repeat = self.repeats.remove(&tid);
         let is_needless = || match stop.cause {
@@ -384,7 +404,7 @@ impl Session {
                 .inspect(|call| repeat::restart_suspended(tid, call))
                 .filter(|call| blocking::is_cut_short(tid, call))
             {
-                Some(call) if is_needless() => self.begin_repeat(stop, call),
+                Some(call) if is_needless() => self.begin_repeat(stop, call, may_stay),
                 // This interruption must be kept, so mark the system call as finished. Otherwise the stop for a later
                 // SIGCONT would restart the call.
                 Some(call) => return call.finished().write(tid),
@@ -394,13 +414,13 @@ impl Session {
         self.repeats.extend(repeat.map(|repeat| (tid, repeat)));
     }
 
-    fn begin_repeat(&mut self, stop: &Stop, call: Call) -> Option<Repeat> {
+    fn begin_repeat(&mut self, stop: &Stop, call: Call, may_stay: bool) -> Option<Repeat> {
         let is_signal = matches!(stop.cause, StopCause::Signal(_));
         let thread = self.threads.get_mut(&stop.tid)?;
         thread.is_exposed |= is_signal;
-        let repair = match self.is_leaving {
-            true => Repeat::before_detach(self.pid, stop.tid, call),
-            false => Repeat::begin(self.pid, stop.tid, call, thread.sleep.began(stop.tid)),
+        let repair = match may_stay {
+            false => Repeat::before_detach(self.pid, stop.tid, call),
+            true => Repeat::begin(self.pid, stop.tid, call, thread.sleep.began(stop.tid)),
         };
         match repair {
             Repair::Followed(repeat) => return Some(*repeat),
@@ -417,7 +437,8 @@ impl Session {
     }
 
     fn leave(&mut self, why: Option<Difference>) {
-        (self.is_leaving, self.is_quiet) = (true, false);
+        self.reasons.give_up();
+        self.quiet_rounds = 0;
         self.record(|facts| (facts.has_gaps, facts.difference) = (true, facts.difference.max(why)));
     }
 
@@ -433,7 +454,8 @@ impl Session {
         }
     }
 
-    fn forget(&mut self, tid: u32) {
+    pub(super) fn forget(&mut self, tid: u32) {
+        self.editors.remove(&tid);
         self.threads.remove(&tid);
         self.repeats.remove(&tid);
     }
@@ -443,10 +465,12 @@ impl Session {
     }
 
     fn record(&self, change: impl FnOnce(&mut Facts)) {
-        if let Some((shared, _)) = &self.lasting {
-            change(&mut shared.facts.lock());
-        }
+        change(&mut self.facts.lock());
     }
+}
+
+fn started(pid: u32) -> Option<u64> {
+    Seen::read(pid).map(|process| process.started)
 }
 
 fn is_ignored(tid: u32, signal: i32) -> bool {

@@ -3,17 +3,9 @@
 use std::sync::mpsc;
 use std::time::Duration;
 
-use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::READ;
 
-use super::alarm::Alarm;
 use crate::os::stack_copy::Registers;
-
-/// The state that a tracing thread shares with the `Tracer` that controls it.
-pub(super) struct TracerState {
-    pub(super) alarm: Alarm,
-    pub(super) facts: Mutex<Facts>,
-}
 
 /// What a tracer knows about its process.
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,14 +32,6 @@ pub(crate) enum Difference {
     /// Another thread of this process called `waitpid` for any child, and consumed a stop that was meant for the
     /// tracer.
     ForeignWait,
-}
-
-/// A job for a tracing thread.
-pub(super) enum Request {
-    Halt(HaltRequest),
-    /// Follow the `execve` of this thread, and answer whether the thread could be traced.
-    #[cfg(exec)]
-    Exec(u32, std::sync::Arc<dyn super::program::Execution>, mpsc::Sender<bool>),
 }
 
 pub(super) struct HaltRequest {
