@@ -6,17 +6,21 @@
 use std::time::Instant;
 
 use peer::prelude::*;
-use support::bench::table::{Table, compared};
+use support::bench::table::Table;
 
 const HOUR: Duration = Duration::from_secs(3600);
 const IDLE: Duration = Duration::from_secs(10);
 const ROUNDS: usize = 21;
+/// The states of the clock. The first has none.
+const SIDES: [&str; 4] = ["no clock", "no fault", "after a skip", "an hour behind"];
 /// The figures that `clocks.c` prints, in nanoseconds.
-const OPERATIONS: [&str; 5] = [
+const OPERATIONS: [&str; 7] = [
     "read the wall clock",
     "read the monotonic clock",
     "read the wall clock by a system call",
-    "wake a thread that has a wall-clock deadline",
+    "wake an idle thread that has a wall-clock deadline",
+    "exchange posts with that thread, without a pause",
+    "begin a timed wait whose event is there",
     "run the program `true`",
 ];
 
@@ -27,46 +31,59 @@ async fn main() -> peer::Result {
     support::run(support::command("cc").args(["-O2", "-Wall", "-Wextra", "-Werror", "-o"]).args([&program, &source]))
         .passed();
     let options = StartOptions::new().program(program).input(peer::Input::Fed).ready(Ready::Spawned);
-    let peers = [start(options.clone(), false).await?, start(options.clone(), true).await?];
-    let mut times = OPERATIONS.map(|_| [Vec::new(), Vec::new()]);
-    for (side, peer) in peers.iter().enumerate().cycle().take(2 * ROUNDS) {
+    let mut peers = Vec::new();
+    for side in SIDES {
+        peers.push(start(options.clone(), side).await?);
+    }
+    let mut times = OPERATIONS.map(|_| SIDES.map(|_| Vec::new()));
+    for (side, peer) in peers.iter().enumerate().cycle().take(SIDES.len() * ROUNDS) {
         peer.input("\n")?;
         for of_operation in &mut times {
             of_operation[side].push(peer.next_line().await?.text().parse()?);
         }
     }
-    for (name, [plain, faulty]) in OPERATIONS.iter().zip(&times) {
-        let (scale, unit) = if name.starts_with("read") { (1.0, "ns") } else { (1e-3, "us") };
-        let floor = table.median(format!("{name}, plain"), plain, scale, unit, None);
-        table.median(*name, faulty, scale, unit, Some(floor));
+    for (name, times) in OPERATIONS.iter().zip(&times) {
+        let ((scale, unit), mut floor) = (if name.starts_with("read") { (1.0, "ns") } else { (1e-3, "us") }, None);
+        for (side, times) in SIDES.iter().zip(times) {
+            floor = floor.or(Some(table.median(format!("{name}, {side}"), times, scale, unit, floor)));
+        }
+    }
+    for peer in peers {
+        peer.stop().await?;
     }
     let port = free_port()?;
     let redis = StartOptions::new().program("redis-server").args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
-    let idle = ["processor for an idle redis", "processor for a thread that waits for a wall-clock deadline"];
-    for (name, options) in idle.iter().zip([redis.own_dir(true).ready(Ready::Tcp(port)), options.args(["wait"])]) {
-        for (suffix, has_clock) in [(", plain", false), ("", true)] {
-            let share = idle_share(start(options.clone(), has_clock).await?).await?;
-            table.figure(format!("{name}{suffix}"), 100.0 * share, "%", None);
+    let redis = redis.own_dir(true).ready(Ready::Tcp(port));
+    for (name, options) in [("an idle redis", &redis), ("200 waiting threads", &options.args(["200"]))] {
+        for side in SIDES {
+            let share = idle_share(start(options.clone(), side).await?).await?;
+            table.figure(format!("processor for {name}, {side}"), 100.0 * share, "%", None);
         }
     }
-    let rows = OPERATIONS.iter().chain(&idle).map(|name| compared(name, name, &format!("{name}, plain")));
-    table.markdown(&["", "with a clock", "without", "ratio"], rows);
+    let (clock, begun) = (start(redis, "no fault").await?.clock(), Instant::now());
+    clock.skip(HOUR).await?;
+    let skipped = Instant::now();
+    clock.run_for(HOUR).await?;
+    table.figure("skip an hour of redis", 1e3 * (skipped - begun).as_secs_f64(), "ms", None);
+    table.figure("run redis for an hour", 1e3 * skipped.elapsed().as_secs_f64(), "ms", None);
     Ok(())
 }
 
-/// Starts a peer, whose clock is an hour behind if it has one.
-async fn start(options: StartOptions, has_clock: bool) -> peer::Result<Peer> {
-    let peer = ct_peer!(options.clock(has_clock)).await?;
-    if has_clock {
-        peer.clock().set_back(HOUR).await?;
-        peer.restart().await?;
+async fn start(options: StartOptions, side: &str) -> peer::Result<Peer> {
+    let peer = ct_peer!(options.clock(side != "no clock")).await?;
+    match side {
+        "after a skip" => peer.clock().skip(HOUR).await?,
+        "an hour behind" => peer.clock().set_back(HOUR).await?,
+        _ => {}
     }
     Ok(peer)
 }
 
 /// Returns the share of a processor that the peer and this process use together.
 async fn idle_share(peer: Peer) -> peer::Result<f64> {
-    let used = || processor_time(peer.os_pid().unwrap()) + processor_time(std::process::id());
+    let own = || Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime)).unwrap();
+    let used = || processor_time(peer.os_pid().unwrap()) + own();
+    tokio::time::sleep(IDLE / 10).await; // The start does not count.
     let before = used();
     tokio::time::sleep_until((Instant::now() + IDLE).into()).await;
     let share = used().saturating_sub(before).div_duration_f64(IDLE);

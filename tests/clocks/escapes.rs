@@ -8,6 +8,7 @@ use crate::subject::{HOUR, answer, ask, compiled, hours_ahead, in_c, start};
 #[peer_test(allow = ["fault"])]
 async fn a_program_that_a_debugger_starts_fails_each_operation_until_a_restart() -> peer::Result {
     let subject = in_c(&[]).await;
+    ask(&subject, "handle").await;
     ask(&subject, "debug").await;
     for result in [subject.clock().advance(HOUR).await, subject.clock().heal().await] {
         says(result.unwrap_err(), &[&subject.node(), "`subject` (pid ", "\"/bin/true\"", "is tracing it already"]);
@@ -39,7 +40,7 @@ async fn a_process_that_is_not_dumpable_has_its_clock_or_is_named() -> peer::Res
     subject.clock().set_back(HOUR).await?;
     ask(&subject, "hide").await;
     match (ask(&subject, "sleep 1000").await[1], subject.clock().heal().await) {
-        (..0, result) => says(result.unwrap_err(), &["`subject` (pid ", "cannot access"]),
+        (..0, result) => says(result.unwrap_err(), &["`subject` (pid ", "cannot access", "SYS_PTRACE"]),
         // Root can access it.
         (_, result) => result?,
     }
@@ -92,7 +93,15 @@ async fn a_passing_test_warns_of_each_doubt() {
 async fn harmless_timers_cause_no_warning() -> peer::Result {
     let without_fault = in_c(&[]).await;
     ask(&without_fault, &format!("posix_timer {}", libc::CLOCK_REALTIME)).await;
+    ask(&without_fault, "debug").await;
     let monotonic = in_c(&[]).await;
+    ask(&monotonic, "io_uring").await;
+    ask(&monotonic, "alarm 600").await;
+    let stopped_alarm = in_c(&[]).await;
+    ask(&stopped_alarm, "alarm 600").await;
+    ask(&stopped_alarm, "alarm 0").await;
+    stopped_alarm.clock().skip(HOUR).await?;
+    ask(&stopped_alarm, "time").await;
     monotonic.clock().advance(HOUR).await?;
     // Otherwise the kernel does not tell the clock of a timer.
     if std::fs::exists("/proc/self/timers")? {
@@ -100,4 +109,43 @@ async fn harmless_timers_cause_no_warning() -> peer::Result {
     }
     ask(&monotonic, "time").await;
     Ok(monotonic.clock().set_back(HOUR).await?)
+}
+
+#[remote]
+fn receive_in_vain() {
+    let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_read_timeout(Some(HOUR)).unwrap();
+    std::thread::spawn(move || socket.recv(&mut [0]));
+}
+
+#[peer_test(nodes = 1, clocks)]
+#[ignore = "another test runs it"]
+async fn skips_what_cannot_follow(nodes: Nodes) -> peer::Result {
+    let (subject, case) = (in_c(&[]).await, std::env::var("CASE")?);
+    ask(&subject, "io_uring").await;
+    ask(&subject, "alarm 600").await;
+    nodes[0].call(receive_in_vain, ()).await?;
+    peer::Clocks::of([&subject, &nodes[0]]).skip(HOUR).await?;
+    ask(&subject, "time").await;
+    match &*case {
+        "fails" => return Err("no alarm rang".into()),
+        "fault" => peer::allow(peer::Warning::Fault),
+        "clock" => peer::allow(peer::Warning::Clock),
+        _ => {}
+    }
+    Ok(subject.clock().skip(2 * HOUR).await?)
+}
+
+#[peer_test]
+async fn what_does_not_follow_a_skip_has_its_own_warning_and_is_a_fact_of_a_failure() {
+    let ran = |case| run(driven!("skips_what_cannot_follow").env("CASE", case));
+    let escapes = ["`io_uring`", "turn it off", "`alarm`", "`SO_RCVTIMEO`"];
+    for (case, expected) in [("warns", [3, 1]), ("clock", [0, 1]), ("fault", [0, 0])] {
+        let text = ran(case).passed().text();
+        assert_eq!(["warning (clock)", "warning (fault)"].map(|kind| text.matches(kind).count()), expected, "{text}");
+    }
+    let report = ran("fails").failed().text();
+    let (facts, rest) = report.split_once("no alarm rang").unwrap();
+    says(facts, &[&escapes[..], &["file times stay real"]].concat());
+    assert_eq!(rest.matches(": skip_clock 1h\n").count(), 1, "{report}");
 }

@@ -43,6 +43,8 @@ async fn an_impossible_fault_is_refused_and_changes_nothing(nodes: Nodes) {
         (clock.advance(Duration::MAX).await, "200 years"),
         (clock.advance(190 * year).await, "2199"),
         (clock.set_back(190 * year).await, "1970"),
+        (clock.skip(Duration::MAX).await, "2199"),
+        (clock.run_for(190 * year).await, "2199"),
         (clock.drift(f64::NAN).await, "rate"),
         (clock.drift(-1.0).await, "rate"),
         (clock.strobe(HOUR, Duration::ZERO).await, "period"),
@@ -91,5 +93,22 @@ async fn a_clock_works_beside_a_disk_and_a_network() -> peer::Result {
     node.restart().await?;
     assert_eq!(["synced", "lost"].map(|name| node.priv_dir().unwrap().join(name).exists()), [true, false]);
     assert_eq!(hours_ahead(&node).await, -1);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_peer_starts_with_a_moved_clock() -> peer::Result {
+    let date = |time| peer::run(StartOptions::new().program(("date", ["-u", "+%Y"])).clock_at(time));
+    let years = |count: u32| HOUR * 24 * 366 * count;
+    assert_eq!(date(SystemTime::UNIX_EPOCH + years(100)).await?, "2070\n");
+    for time in [SystemTime::UNIX_EPOCH - HOUR, SystemTime::UNIX_EPOCH + years(20_000)] {
+        says(date(time).await.unwrap_err(), &["`clock_at:", "1970 to 2199"]);
+    }
+    let node = ct_peer!({ clock_at: SystemTime::now() - 2 * HOUR }).await?;
+    says(node.restart_with(StartOptions::new().clock_at(SystemTime::now())).await.unwrap_err(), &["`clock_at:"]);
+    node.restart_with(StartOptions::new()).await?;
+    assert_eq!(hours_ahead(&node).await, -2);
+    node.clock().heal().await?;
+    assert_eq!(hours_ahead(&node).await, 0);
     Ok(())
 }

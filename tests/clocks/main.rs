@@ -1,12 +1,16 @@
-//! The faults of wall clocks. CI runs this executable as an ordinary user, so it needs no file of the repository.
+//! Skipped time and the faults of wall clocks. CI runs this executable as an ordinary user, so it needs no file of the repository.
 #![allow(missing_docs, clippy::unwrap_used, clippy::print_stdout, reason = "tests")]
 
 mod escapes;
 mod etcd;
 mod faults;
+mod healthy;
 mod nemesis;
 mod reports;
 mod runtimes;
+mod servers;
+mod skips;
+mod sleepers;
 mod starts;
 mod subject;
 mod waits;

@@ -10,6 +10,7 @@ use support::dumps::{bundles, dumping, text};
 use support::outcomes::{ANY, faults_in, lines_like};
 use support::{Folder, driven, run, says};
 
+use crate::skips::{fired, start_timer};
 use crate::subject::{HOUR, hours_ahead};
 
 const MOMENT: std::ops::Range<Duration> = Duration::from_millis(1)..Duration::from_millis(1);
@@ -87,4 +88,24 @@ async fn the_default_faults_leave_the_clocks_alone(nodes: Nodes) -> peer::Result
 async fn a_clock_fault_needs_clocks(nodes: Nodes) {
     let result = Nemesis::new(&nodes).faults([Fault::drift_clock(2.0)]).run(Duration::ZERO, pending()).await;
     says(result.unwrap_err(), &["`drift_clock 2`", "`clocks`"]);
+}
+
+#[peer_test(nodes = 2, clocks)]
+#[ignore = "another test runs it"]
+async fn fears_an_early_end(nodes: Nodes) -> peer::Result {
+    nodes.call_all(start_timer, (0,)).await?;
+    let nemesis = Nemesis::new(&nodes).faults([Fault::skip_clock(HOUR)]).gaps(MOMENT).lasting(MOMENT);
+    nemesis.run(Duration::ZERO, pending()).await?;
+    Err(format!("ended leases: {}", nodes.call_all(fired, ()).await?.iter().sum::<u32>()).into())
+}
+
+#[peer_test]
+async fn a_skip_ends_the_lease_of_one_node_and_is_replayed() {
+    let folder = Folder::new();
+    run(&mut dumping(driven!("fears_an_early_end"), &folder)).failed().says(&["ended leases: 1"]);
+    let [(bundle, _)] = bundles(&folder);
+    says(text(bundle.join("schedule.txt")), &["peer schedule 6\n", "skip_clock 1h"]);
+    run(driven!("fears_an_early_end").env("PEER_NEMESIS", bundle.join("schedule.txt")))
+        .failed()
+        .says(&["ended leases: 1"]);
 }

@@ -111,6 +111,16 @@ async fn erlang() -> peer::Result {
     follows_jumps(start(options.own_dir(true)).await, &["time"]).await
 }
 
+#[peer_test(strict)]
+async fn node() -> peer::Result {
+    let text = "process.stdin.on('data', () => {
+        const at = performance.now();
+        setTimeout(() => console.log(`= ${Date.now()} ${Math.floor(performance.now() - at)}`), 22);
+    })";
+    follows_jumps(start(StartOptions::new().program(installed("node", "nodejs")).args(["-e", text])).await, &["time"])
+        .await
+}
+
 /// Returns the times of std and rustix, and the length of two relative waits.
 #[remote]
 async fn read_in_rust() -> ([SystemTime; 2], Duration) {

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/syscall.h>
@@ -76,16 +77,19 @@ static int wait_until(struct timespec deadline) {
         return errno;
     }
     long ticks, timer = timerfd_create(CLOCK_REALTIME, 0);
-    if (timerfd_settime(timer, TFD_TIMER_ABSTIME, &(struct itimerspec){.it_value = deadline}, NULL)) return errno;
+    int flags = TFD_TIMER_ABSTIME | (is("timerfd") ? 0 : TFD_TIMER_CANCEL_ON_SET), poller = epoll_create1(0);
+    if (timerfd_settime(timer, flags, &(struct itimerspec){.it_value = deadline}, NULL)) return errno;
+    struct epoll_event event = {.events = EPOLLIN};
+    epoll_ctl(poller, EPOLL_CTL_ADD, timer, &event);
+    if (is("cancellable_epoll") && epoll_wait(poller, &event, 1, 7200000) != 1) return -1;
     int result = read(timer, &ticks, sizeof ticks) < 0 ? errno : ETIMEDOUT;
-    close(timer);
+    close(timer), close(poller);
     return result;
 }
 
 int main(int count, char **given) {
     arguments = given;
     setlinebuf(stdout);
-    sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_signal}, NULL);
     sem_init(&ping, 0, 0), sem_init(&pong, 0, 0), pthread_mutex_lock(&mutex);
     if (count > 1) tell_time();
     for (char line[64]; fgets(line, sizeof line, stdin);) {
@@ -96,6 +100,9 @@ int main(int count, char **given) {
         else if (is("seconds")) tell_seconds();
         else if (is("exec")) execute(NULL);
         else if (is("exec_in_thread")) pthread_create(&thread, NULL, execute, NULL), pthread_join(thread, NULL);
+        else if (is("handle")) printf("= %d\n", sigaction(SIGUSR1, &(struct sigaction){.sa_handler = on_signal}, NULL));
+        else if (is("alarm")) printf("= %u\n", alarm(number));
+        else if (is("io_uring")) printf("= %ld\n", syscall(SYS_io_uring_setup, 1, (char[120]){0}));
         else if (is("hide")) printf("= %d\n", prctl(PR_SET_DUMPABLE, 0));
         // The time is invalid, so the kernel would not set it either.
         else if (is("set")) printf("= %d\n", syscall(SYS_clock_settime, CLOCK_REALTIME, &(struct timespec){0, -1}) ? errno : 0);
@@ -106,6 +113,12 @@ int main(int count, char **given) {
             pid_t child = fork();
             if (!child) ptrace(PTRACE_TRACEME, 0, 0, 0), execl("/bin/true", "true", NULL);
             wait(NULL), kill(child, SIGKILL), wait(NULL), puts("= 0");
+        } else if (is("interval")) {
+            static int timer;
+            long ticks = 0;
+            if (number) timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK), ticks = dup(timer) < 0;
+            if (number) timerfd_settime(timer, 0, &(struct itimerspec){at(number), at(number)}, NULL);
+            printf("= %ld\n", read(timer, &ticks, sizeof ticks) < 0 ? 0 : ticks);
         } else if (is("posix_timer")) {
             timer_t timer;
             timer_create(number, &(struct sigevent){.sigev_notify = SIGEV_NONE}, &timer);

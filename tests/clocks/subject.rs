@@ -6,6 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use peer::prelude::*;
 use support::{DEADLINE, command, run};
 
+pub(crate) const MINUTE: Duration = Duration::from_secs(60);
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 
 #[remote]

@@ -11,9 +11,12 @@ const WAITS: [&str; 6] = ["condition", "mutex", "semaphore", "futex", "sleep", "
 async fn begin(subject: &Peer, wait: &str) {
     subject.input(format!("{wait} {}\n", HOUR.as_millis())).unwrap();
     assert_eq!(subject.next_line().timeout(DEADLINE).await.unwrap().text(), "waiting");
-    let call = if wait == "timerfd" { "0 " } else { "2" }; // read; futex and clock_nanosleep
+    // read; futex, epoll_wait, clock_nanosleep and pause
+    let calls = if ["timerfd", "cancellable"].contains(&wait) { ["0 "; 2] } else { ["2", "34 "] };
     let path = format!("/proc/{}/syscall", subject.os_pid().unwrap());
-    until("the wait", async || std::fs::read_to_string(&path).unwrap().starts_with(call)).await;
+    let is_in = |call| std::fs::read_to_string(&path).unwrap().starts_with(call);
+    until("the wait", async || calls.into_iter().any(is_in)).await;
+    subject.clock().skip(Duration::ZERO).await.unwrap(); // It returns when the call has reached the kernel.
 }
 
 #[track_caller]
@@ -62,7 +65,11 @@ async fn a_jump_moves_the_end_of_a_wait_and_a_pause_does_not_end_it() -> peer::R
 #[peer_test(strict)]
 async fn signals_and_invalid_deadlines_have_their_usual_results() -> peer::Result {
     let subject = in_c(&[]).await;
-    for wait in ["semaphore", "futex", "sleep", "timerfd"] {
+    ask(&subject, "handle").await;
+    for (index, wait) in ["semaphore", "futex", "sleep", "timerfd"].repeat(2).into_iter().enumerate() {
+        if index == 4 {
+            subject.clock().set_back(HOUR).await?;
+        }
         begin(&subject, wait).await;
         subject.signal(Signal::Usr1)?;
         assert_eq!(answer(&subject).await[0], i64::from(libc::EINTR), "{wait}");
@@ -76,5 +83,37 @@ async fn no_wake_up_is_lost() -> peer::Result {
     let subject = in_c(&[]).await;
     subject.clock().set_back(HOUR).await?;
     assert_eq!(ask(&subject, "posts 1000").await, [0]);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_jump_cancels_a_timerfd_that_asks_for_it_and_a_skip_does_not() -> peer::Result {
+    let (subject, cancelled) = (in_c(&[]).await, i64::from(libc::ECANCELED));
+    for wait in ["cancellable", "cancellable_epoll"] {
+        begin(&subject, wait).await;
+        subject.clock().set_back(HOUR).await?;
+        assert_eq!(answer(&subject).await[0], cancelled, "{wait}");
+        begin(&subject, wait).await;
+        subject.clock().heal().await?;
+        assert_eq!(answer(&subject).await[0], cancelled, "{wait}");
+        begin(&subject, wait).await;
+        subject.clock().skip(HOUR).await?;
+        assert_timed_out(wait, &answer(&subject).await);
+    }
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_skip_ends_a_wait_on_a_clock_that_is_behind() -> peer::Result {
+    let subject = in_c(&[]).await;
+    subject.clock().set_back(24 * HOUR).await?;
+    for wait in WAITS {
+        begin(&subject, wait).await;
+        subject.pause().await?;
+        subject.clock().skip(HOUR / 2).await?;
+        subject.resume().await?;
+        subject.clock().skip(HOUR / 2).await?;
+        assert_timed_out(wait, &answer(&subject).await);
+    }
     Ok(())
 }

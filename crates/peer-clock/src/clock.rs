@@ -45,8 +45,7 @@ impl Clock {
         };
         let is_strobe = |fault| matches!(fault, ClockFault::Strobe { .. });
         let stays = |earlier: &Injected| !(is_strobe(earlier.fault) && is_strobe(fault));
-        self.0.change(&mut self.0.state.lock(), with_fault, stays);
-        self.finish_change(!matches!(fault, ClockFault::Drift(_)));
+        self.change(!matches!(fault, ClockFault::Drift(_)), with_fault, stays);
         Ok((injected, self.0.readers.watch(injected)))
     }
 
@@ -55,16 +54,16 @@ impl Clock {
         let (_turn, before) = (self.0.turn.lock(), self.formula());
         let healed = Formula { skipped: before.skipped, ..Formula::true_clock(time::base()) };
         let formula = faults.iter().copied().fold(healed, Formula::with);
-        self.0.change(&mut self.0.state.lock(), |_| formula, |fault| faults.contains(fault));
-        self.finish_change(!before.is_true() || !formula.is_true());
+        self.change(!before.is_true() || !formula.is_true(), |_| formula, |fault| faults.contains(fault));
     }
 
-    fn finish_change(&self, is_jump: bool) {
-        let (Shared { errands, readers, state, .. }, formula) = (&*self.0, self.formula());
-        let processes = (is_jump && state.lock().has_cancellable).then(|| state.lock().members.processes());
-        if let Some(pid) = processes.and_then(|processes| open_timers::cancel(&processes, errands)) {
+    fn change(&self, is_jump: bool, make: impl FnOnce(Formula) -> Formula, stays: impl Fn(&Injected) -> bool) {
+        let Shared { errands, readers, state, .. } = &*self.0;
+        let cancels = is_jump && state.lock().has_cancellable;
+        let processes = if cancels { state.lock().members.processes() } else { BTreeMap::new() };
+        if let Some(pid) = open_timers::cancel(&processes, errands, || self.0.change(&mut state.lock(), make, stays)) {
             readers.pages.mark_read(true);
-            if formula.strobe != 0 {
+            if self.formula().strobe != 0 {
                 errands.unfollowed(pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET` during a strobe", true));
             }
         }

@@ -62,21 +62,23 @@ pub(crate) fn shorten(timers: &[OpenTimer], by: i64) {
     }
 }
 
-/// Wakes the readers of each timer with `TFD_TIMER_CANCEL_ON_SET`, and makes the next read fail. Returns the process
-/// of such a timer.
-pub(crate) fn cancel(processes: &Processes, errands: &Arc<Errands>) -> Option<u32> {
-    let timers = find(processes, true, errands);
-    for OpenTimer { pid, fd, file } in &timers {
-        let is_done = Arc::<AtomicBool>::default();
+/// Calls `jump`, and cancels each timer with `TFD_TIMER_CANCEL_ON_SET`: its readers wake, and the next read fails.
+/// Returns the process of such a timer.
+pub(crate) fn cancel(processes: &Processes, errands: &Arc<Errands>, jump: impl FnOnce()) -> Option<u32> {
+    let timers =
+        Vec::from_iter(find(processes, true, errands).into_iter().map(|it| (it, Arc::<AtomicBool>::default())));
+    for (OpenTimer { pid, fd, .. }, is_done) in &timers {
         for tid in &processes[pid] {
-            let (errand, is_done) = (Some(errands.begin(*tid, None)), Arc::clone(&is_done));
+            let (errand, is_done) = (Some(errands.begin(*tid, None)), Arc::clone(is_done));
             peer_inspect::edit_calls(*tid, Box::new(Cancel { errand, fd: *fd, is_done }));
         }
         errands.wait();
+    }
+    jump();
+    for (OpenTimer { pid, file, .. }, is_done) in &timers {
         if !is_done.load(Ordering::SeqCst) && !time::set_ticks(file, 1) {
-            is_done.store(true, Ordering::SeqCst);
             errands.unfollowed(*pid, escapes::call("`TFD_TIMER_CANCEL_ON_SET`", true));
         }
     }
-    timers.first().map(|timer| timer.pid)
+    timers.first().map(|(timer, _)| timer.pid)
 }

@@ -110,7 +110,7 @@ impl NodeClock {
         let skipped = Some(self.clock.skipped().as_nanos() as i64).filter(|skipped| *skipped > 0);
         let state = match self.clock.error().into_iter().chain(skipped).reduce(i64::saturating_add) {
             None => "now shows the true time".to_owned(),
-            Some(error) if rounded(error).is_zero() => "begins to leave the true time".to_owned(),
+            Some(error) if rounded(error).is_zero() && skipped.is_none() => "begins to leave the true time".to_owned(),
             Some(error) => {
                 format!("is now {} {}", in_one_unit(rounded(error)), if error > 0 { "ahead" } else { "behind" })
             }
@@ -144,30 +144,29 @@ fn skip_blocking(
     goes_on: &dyn Fn() -> bool,
 ) -> Result<(FaultBand, Caveat), Error> {
     let (operation, Passage { time, is_stepped }) = (passage.operation(), passage);
-    let refused = |why| Error::new(ErrorKind::BadOption, operation, why);
-    for node in nodes {
-        let checked = node.check_before_change(operation).and_then(|()| node.clock.check_skip(time).map_err(refused));
-        checked.map_err(|error| error.on(node.id.name.to_string()))?;
-    }
     let what = format!("{}{}", ClockFault::Skip(time), if is_stepped { " in steps" } else { "" });
     let text = format!("{}: {what}", Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", "));
     // A node may crash during the skip, and the report must then have the band.
-    let (band, mut owners) = (band(&text, nodes), nodes.to_vec());
-    owners.dedup_by(|one, other| Arc::ptr_eq(&one.owner, &other.owner));
-    owners.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
+    let band = band(&text, nodes);
+    nodes.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Band(&band)));
     nodes.iter().for_each(|node| node.escapes.lock().changed(Change::AllClocks));
     let skipped =
         Clock::skip(&Vec::from_iter(nodes.iter().map(|node| &node.clock)), time, is_stepped.then_some(goes_on));
     band.end();
-    let witnesses = skipped.map_err(refused)?;
+    let witnesses = skipped.map_err(|why| Error::new(ErrorKind::BadOption, operation, why))?;
     nodes.iter().for_each(|node| node.note(&what));
     let unread =
         Caveat::unless(Doubt::SkipNotRead(text), move || witnesses.is_empty() || witnesses.iter().any(|it| it()));
-    owners.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Caveat(unread.clone())));
+    nodes.iter().for_each(|node| node.owner.event(&node.id.name, PeerEvent::Caveat(unread.clone())));
     Ok((band, unread))
 }
 
 impl WallClock for NodeClock {
+    fn check_skip(&self, passage: Passage) -> Result<(), Error> {
+        self.check_before_change(passage.operation())?;
+        self.clock.check_skip(passage.time).map_err(|why| Error::new(ErrorKind::BadOption, passage.operation(), why))
+    }
+
     fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>> {
         Box::pin(async move { skip(all, passage).await.map(drop) })
     }

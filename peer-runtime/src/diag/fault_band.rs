@@ -28,6 +28,10 @@ impl FaultBand {
         self.0.begun
     }
 
+    pub(crate) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     pub(crate) fn is_only_of(&self, node: &str) -> bool {
         self.0.nodes == [node]
     }

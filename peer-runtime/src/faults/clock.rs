@@ -26,6 +26,8 @@ pub trait WallClock: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
 
+    fn check_skip(&self, passage: Passage) -> Result<(), Error>;
+
     /// Lets time pass on `all` clocks at once. This clock is one of them.
     fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>>;
 

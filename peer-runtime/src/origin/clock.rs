@@ -172,10 +172,18 @@ impl Clocks {
     }
 
     async fn pass(&self, passage: Passage) -> Result<(), Error> {
-        let operation = passage.operation();
-        let all = self.0.iter().map(|clock| clock.device(operation).cloned()).collect::<Result<Vec<_>, _>>()?;
-        let first =
-            all.first().ok_or_else(|| Error::new(ErrorKind::BadOption, operation, "the list of peers is empty"))?;
-        first.skip(all.clone(), passage).await
+        let all = self.devices(passage)?;
+        let empty = || Error::new(ErrorKind::BadOption, passage.operation(), "the list of peers is empty");
+        all.first().ok_or_else(empty)?.skip(all.clone(), passage).await
+    }
+
+    /// Fails unless this time can pass on each clock.
+    #[doc(hidden)]
+    pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn WallClock>>, Error> {
+        let checked = |clock: &Clock| {
+            let device = clock.device(passage.operation())?;
+            device.check_skip(passage).map(|()| Arc::clone(device)).map_err(|error| error.on(clock.0.node()))
+        };
+        self.0.iter().map(checked).collect()
     }
 }

@@ -221,7 +221,7 @@ impl StartOptions {
     fn verify_devices(&self) -> Result<(), Error> {
         let is_elsewhere =
             || self.on.is_some() || self.exec.as_ref().or(self.program.as_ref()).and_then(Exec::launcher).is_some();
-        if (self.clock || self.clock_at.is_some()) && is_elsewhere() {
+        if self.clock && is_elsewhere() {
             return refuse("clock", true, "clock faults work only for a peer on this machine, outside containers");
         }
         if self.disk && is_elsewhere() {

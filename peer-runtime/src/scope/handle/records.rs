@@ -149,7 +149,11 @@ impl Scope {
     }
 
     pub fn add_band(&self, band: &FaultBand) {
-        self.0.records.bands.lock().push(band.clone(), 1);
+        let mut bands = self.0.records.bands.lock();
+        // A fault of several peers arrives once from each.
+        if !bands.iter().next_back().is_some_and(|last| last.is(band)) {
+            bands.push(band.clone(), 1);
+        }
     }
 
     /// Returns the newest band that affects only this peer, which may belong to an enclosing group.

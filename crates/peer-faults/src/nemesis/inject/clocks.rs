@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
+use peer_runtime::Clocks;
 use peer_runtime::diag::caveat::Caveat;
 use peer_runtime::faults::clock::Passage;
 use peer_runtime::origin::Peer;
@@ -24,8 +25,8 @@ impl Injector<'_> {
         took_effect: impl FnOnce(),
     ) -> Result<(), Error> {
         if let ClockFault::Skip(time) = fault {
-            let clocks = hit.iter().map(|node| node.clock().device(OPERATION).cloned()).collect::<Result<Vec<_>, _>>();
-            let skipped = async { clock::skip(clocks?, Passage { time, is_stepped: false }).await };
+            let passage = Passage { time, is_stepped: false };
+            let skipped = async { clock::skip(Clocks::of(hit).devices(passage)?, passage).await };
             let (band, unread) = skipped.await.map_err(|error| self.not_begun(index, error))?;
             band.remark(remark);
             self.last(index, Some(|| {})).await;

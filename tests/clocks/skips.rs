@@ -1,0 +1,152 @@
+//! `skip` and `run_for` on Rust nodes.
+
+use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
+use std::sync::{Condvar, Mutex, mpsc};
+use std::thread;
+use std::time::Instant;
+
+use peer::Clocks;
+use peer::prelude::*;
+use support::{says, until};
+
+use crate::subject::{HOUR, MINUTE, ask, hours_ahead, in_c};
+
+const KINDS: u32 = 7;
+static FIRED: AtomicU32 = AtomicU32::new(0);
+
+/// Replies before the timer of an hour has begun.
+#[remote]
+pub(crate) async fn start_timer(kind: u32) {
+    let runtime = tokio::runtime::Handle::current();
+    thread::spawn(move || {
+        let never = std::future::pending::<()>();
+        let own = || tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        match kind {
+            0 => thread::sleep(HOUR),
+            1 => thread::park_timeout(HOUR),
+            2 => drop(mpsc::channel::<()>().1.recv_timeout(HOUR)),
+            3 => drop(Condvar::new().wait_timeout(Mutex::new(()).lock().unwrap(), HOUR)),
+            4 => runtime.block_on(async { tokio::time::sleep(HOUR).await }),
+            5 => drop(runtime.block_on(async { tokio::time::timeout(HOUR, never).await })),
+            _ => own().block_on(async { tokio::time::sleep(HOUR).await }),
+        }
+        FIRED.fetch_add(1, SeqCst);
+    });
+}
+
+#[remote]
+pub(crate) fn fired() -> u32 {
+    FIRED.load(SeqCst)
+}
+
+#[peer_test(strict)]
+async fn the_waits_of_std_and_tokio_have_ended_when_the_skip_returns() -> peer::Result {
+    for trace in ["0", "1"] {
+        let node = ct_peer!({ clock: true, env: [("PEER_TRACE", trace)] }).await?;
+        for round in 0..2 {
+            for kind in 0..KINDS {
+                node.call(start_timer, (kind,)).await?;
+            }
+            node.clock().skip(58 * MINUTE).await?;
+            assert_eq!(node.call(fired, ()).await?, round * KINDS);
+            node.clock().skip(3 * MINUTE).await?;
+            assert_eq!(node.call(fired, ()).await?, (round + 1) * KINDS);
+        }
+    }
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks, strict, timetrap = "10m")]
+async fn no_timer_is_lost_in_a_race_with_a_skip(nodes: Nodes) -> peer::Result {
+    for round in 1..=1000 {
+        nodes[0].call(start_timer, (round % KINDS,)).await?;
+        nodes[0].clock().skip(HOUR + MINUTE).await?;
+        assert_eq!(nodes[0].call(fired, ()).await?, round);
+    }
+    Ok(())
+}
+
+/// Computes a time-out before a skip, and begins to wait after it.
+#[remote]
+fn wait_with_an_old_timeout() {
+    let (deadline, mut left) = (Instant::now() + HOUR, HOUR);
+    thread::spawn(move || {
+        while Instant::now() < deadline {}
+        while !left.is_zero() {
+            let _ = rustix::event::poll(&mut [], Some(&left.try_into().unwrap()));
+            left = deadline - Instant::now();
+        }
+        FIRED.fetch_add(1, SeqCst);
+    });
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn a_thread_that_never_rests_loses_no_timer(nodes: Nodes) -> peer::Result {
+    nodes[0].call(wait_with_an_old_timeout, ()).await?;
+    nodes[0].clock().skip(HOUR).await?;
+    until("the timer", async || nodes[0].call(fired, ()).await.unwrap() == 1).await;
+    Ok(())
+}
+
+#[remote]
+async fn tick(period: Duration) {
+    let mut interval = tokio::time::interval_at((Instant::now() + period).into(), period);
+    interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    tokio::spawn(async move {
+        loop {
+            interval.tick().await;
+            FIRED.fetch_add(1, SeqCst);
+        }
+    });
+}
+
+#[peer_test(nodes = 2, clocks, strict)]
+async fn an_interval_ticks_once_in_a_skip_and_each_time_in_a_run(nodes: Nodes) -> peer::Result {
+    nodes[0].call(tick, (10 * MINUTE,)).await?;
+    nodes[1].call(tick, (HOUR,)).await?;
+    Clocks::of(&nodes).skip(10 * HOUR).await?;
+    assert_eq!(nodes.call_all(fired, ()).await?, [1, 1]);
+    Clocks::of(&nodes).run_for(10 * HOUR + MINUTE).await?;
+    assert_eq!(nodes.call_all(fired, ()).await?, [61, 11]);
+    Ok(())
+}
+
+#[peer_test(strict)]
+async fn a_timerfd_counts_the_skipped_intervals() -> peer::Result {
+    let subject = in_c(&[]).await;
+    ask(&subject, &format!("interval {}", HOUR.as_millis())).await;
+    for minutes in [50, 150, 50] {
+        subject.clock().skip(minutes * MINUTE).await?;
+    }
+    assert_eq!(ask(&subject, "interval").await, [4]);
+    Ok(())
+}
+
+#[remote]
+fn uptime() -> Duration {
+    rustix::time::clock_gettime(rustix::time::ClockId::Monotonic).try_into().unwrap()
+}
+
+#[peer_test(nodes = 2, clocks, strict)]
+async fn a_skip_lasts_over_a_restart_and_a_healing(nodes: Nodes) -> peer::Result {
+    let (node, before) = (&nodes[0], uptime());
+    node.clock().advance(5 * HOUR).await?;
+    Clocks::of([node, node]).skip(HOUR).await?;
+    node.kill().await?;
+    node.clock().run_for(HOUR).await?;
+    node.restart().await?;
+    assert_eq!(hours_ahead(node).await, 7);
+    node.clock().heal().await?;
+    assert_eq!([hours_ahead(node).await, hours_ahead(&nodes[1]).await], [2, 0]);
+    assert!([before, node.call(uptime, ()).await? - 2 * HOUR, uptime()].is_sorted());
+    Ok(())
+}
+
+#[peer_test(nodes = 1, clocks, strict)]
+async fn no_clock_moves_unless_all_can(nodes: Nodes) -> peer::Result {
+    let plain = ct_peer!().await?;
+    says(Clocks::of([&nodes[0], &plain]).skip(HOUR).await.unwrap_err(), &[&plain.node(), "no clock"]);
+    says(Clocks::of([]).skip(HOUR).await.unwrap_err(), &["empty"]);
+    assert_eq!(hours_ahead(&nodes[0]).await, 0);
+    Ok(())
+}
