@@ -24,7 +24,10 @@ async fn many_starts_of_shells_and_subshells_with_jobs() -> peer::Result {
 async fn many_starts_of_a_launcher_with_a_signal_handler() -> peer::Result {
     let text = "import os, signal\nsignal.signal(signal.SIGCHLD, lambda *_: None)\nos.fork() or os._exit(0)\n\
         os.execvp('true', ['true'])";
-    never_fails(&format!("{:?} -S {:?}", installed("python3", "python3"), source("launcher.py", text))).await
+    // The command may be a slow script of a version manager.
+    let python = StartOptions::new().program(installed("python3", "python3"));
+    let python = peer::run(python.args(["-c", "import sys; print(sys.executable, end='')"])).await?;
+    never_fails(&format!("{python:?} -S {:?}", source("launcher.py", text))).await
 }
 
 #[peer_test(strict, timetrap = "3m")]

@@ -93,3 +93,15 @@ async fn a_role_that_is_never_found_is_a_warning() {
     let ran = run(driven!("has_no_leader").envs([("PEER_CAMPAIGN", "1ms"), ("PEER_SEED", "7")])).failed();
     ran.says(&[&warning, "its faults: 1 × kill, 1 × pause, 1 × slow 0.9"]);
 }
+
+#[peer_test(nodes = 1, strict)]
+#[ignore = "another test runs it"]
+async fn repeats_without_its_leader(nodes: Nodes) -> peer::Result {
+    let nemesis = playing(&nodes, "repeat 1\nkill 0 for 1ms where leader is 0");
+    nemesis.role("leader", || ready(None::<Peer>)).run(Duration::ZERO, pending()).await
+}
+
+#[peer_test]
+async fn a_regression_test_warns_of_a_role_that_is_never_found() {
+    run(&mut driven!("repeats_without_its_leader")).failed().says(&["never found a node with the role `leader`"]);
+}

@@ -78,7 +78,7 @@ pub enum Warning {
     /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or silenced by
     ///   another fault each time.
     /// - The event for which a fault waited never occurred.
-    /// - A role of the default faults, or any role in a campaign, never had a node.
+    /// - A role of the default faults or of a schedule with `repeat`, or any role in a campaign, never had a node.
     /// - The default faults had no power loss, because only some nodes have disks.
     /// - Faults that were to overlap did not.
     /// - A network fault met no traffic, or a disk fault met no sync or no write.

@@ -41,6 +41,10 @@ impl Rounds {
         self.last + (idle / PART_OF_IDLE).clamp(SHORTEST, LONGEST)
     }
 
+    pub(super) fn latest(&self) -> Instant {
+        self.last + LONGEST
+    }
+
     /// Begins a round for a process with this CPU time and number of threads. Returns whether the round must sample
     /// threads, because some may have run since their last turn.
     pub(super) fn begin(&mut self, now: Instant, cpu_time: Option<Duration>, threads: usize) -> bool {

@@ -182,7 +182,7 @@ impl Session {
 
     /// Does the work that is due, and returns when there is more.
     pub(super) fn keep_time(&mut self, now: Instant) -> Instant {
-        if self.rounds.next(self.is_urgent()) <= now {
+        if self.next_round() <= now {
             let samples_threads = self.rounds.begin(now, cpu_time::of_process(self.pid), self.threads.len());
             self.round(samples_threads);
         }
@@ -191,7 +191,7 @@ impl Session {
                 repeat.expire(*tid);
             }
         }
-        self.repeats.values().filter_map(Repeat::deadline).fold(self.rounds.next(self.is_urgent()), Instant::min)
+        self.repeats.values().filter_map(Repeat::deadline).fold(self.next_round(), Instant::min)
     }
 
     /// Stops threads, and returns their events. Those that have not stopped within `limit` stay in `running`.
@@ -225,11 +225,14 @@ impl Session {
         request.answer(threads, running, was_stopped, || stops.into_iter().for_each(|waited| self.handle(waited)));
     }
 
-    /// Whether rounds must be frequent even if the process is idle. That is so while the session has work to finish,
-    /// and for a thread whose next system call will probably be interrupted again.
-    fn is_urgent(&self) -> bool {
-        let is_exposed = || self.threads.values().any(|thread| thread.is_exposed);
-        self.quiet_rounds <= u32::from(self.is_leaving()) || self.rest.is_some() || is_exposed()
+    /// Rounds are frequent while the session has work to finish, and for a thread whose next system call will probably
+    /// be interrupted again. They are rare if only a clock needs the tracer, because that knows when a wait began.
+    fn next_round(&self) -> Instant {
+        let has_work = self.quiet_rounds <= u32::from(self.is_leaving()) || self.rest.is_some();
+        match has_work || !self.reasons.observers.is_empty() {
+            true => self.rounds.next(has_work || self.threads.values().any(|thread| thread.is_exposed)),
+            false => self.rounds.latest(),
+        }
     }
 
     /// Runs the periodic checks of one round.
