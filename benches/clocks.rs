@@ -53,7 +53,7 @@ async fn main() -> peer::Result {
     }
     let port = free_port()?;
     let redis = StartOptions::new().program("redis-server").args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
-    let redis = redis.args(["--logfile", "log"]).own_dir(true).ready(Ready::Tcp(port));
+    let redis = redis.arg("--logfile").arg("log").own_dir(true).ready(Ready::Tcp(port));
     for (name, options) in [("an idle redis", &redis), ("200 waiting threads", &options.args(["200"]))] {
         for side in SIDES {
             let share = idle_share(start(options.clone(), side).await?).await?;

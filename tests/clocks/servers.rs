@@ -91,7 +91,7 @@ async fn a_lease_of_etcd_expires_under_the_same_leader() -> peer::Result {
 #[peer_test(strict, timetrap = "3m")]
 async fn mariadb_passes_a_strict_test_with_a_jump() -> peer::Result {
     let (port, data) = (format!("--port={}", free_port()?), priv_dir()?.join("data"));
-    let of = |program| StartOptions::new().program(installed(program, "mariadb-server")).args(["--no-defaults", &port]);
+    let of = |program| StartOptions::new().program((installed(program, "mariadb-server"), ["--no-defaults", &port]));
     std::fs::create_dir(&data)?;
     let server = of("mariadbd")
         .args([
