@@ -68,7 +68,12 @@ async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result
     let text = "#include <signal.h>\n#include <stdlib.h>\n\
         int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = exit}, NULL); }";
     let program = compiled("checked.c", text, &["-fsanitize=leak"]);
-    assert_eq!(peer::run(StartOptions::new().program(program).clock(true)).await?, "");
+    assert_eq!(peer::run(StartOptions::new().program(&program).clock(true)).await?, "");
+    // A pid namespace has other numbers for the threads. Some machines forbid it.
+    let confined = StartOptions::new().program(("unshare", ["-rpf", "--mount-proc"])).arg(program);
+    if peer::run(confined.clone()).await.is_ok() {
+        assert_eq!(peer::run(confined.clock(true)).await?, "");
+    }
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! `skip` and `run_for` on Rust nodes.
 
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::sync::{Condvar, Mutex, mpsc};
 use std::thread;
@@ -83,8 +85,9 @@ fn wait_with_an_old_timeout() {
 #[peer_test(nodes = 1, clocks, strict)]
 async fn a_thread_that_never_rests_loses_no_timer(nodes: Nodes) -> peer::Result {
     nodes[0].call(wait_with_an_old_timeout, ()).await?;
+    nodes[0].call(start_timer, (0,)).await?;
     nodes[0].clock().skip(HOUR).await?;
-    until("the timer", async || nodes[0].call(fired, ()).await.unwrap() == 1).await;
+    until("the timers", async || nodes[0].call(fired, ()).await.unwrap() == 2).await;
     Ok(())
 }
 
@@ -133,7 +136,7 @@ async fn a_skip_lasts_over_a_restart_and_a_healing(nodes: Nodes) -> peer::Result
     node.clock().advance(5 * HOUR).await?;
     Clocks::of([node, node]).skip(HOUR).await?;
     node.kill().await?;
-    node.clock().run_for(HOUR).await?;
+    node.clock().skip(HOUR).await?;
     node.restart().await?;
     assert_eq!(hours_ahead(node).await, 7);
     node.clock().heal().await?;
@@ -148,5 +151,35 @@ async fn no_clock_moves_unless_all_can(nodes: Nodes) -> peer::Result {
     says(Clocks::of([&nodes[0], &plain]).skip(HOUR).await.unwrap_err(), &[&plain.node(), "no clock"]);
     says(Clocks::of([]).skip(HOUR).await.unwrap_err(), &["empty"]);
     assert_eq!(hours_ahead(&nodes[0]).await, 0);
+    Ok(())
+}
+
+/// Each hour, syncs a file and asks a server.
+#[remote]
+fn work_hourly(server: SocketAddr) {
+    let (mut file, mut stream) = (std::fs::File::create("log").unwrap(), TcpStream::connect(server).unwrap());
+    thread::spawn(move || -> std::io::Result<()> {
+        loop {
+            thread::sleep(HOUR);
+            file.write_all(b"1").and_then(|()| file.sync_all())?;
+            stream.write_all(b"?").and_then(|()| stream.read_exact(&mut [0]))?;
+            FIRED.fetch_add(1, SeqCst);
+        }
+    });
+}
+
+#[peer_test(nodes = 1, clocks, disks, strict, exclusive)]
+async fn a_run_waits_for_a_disk_and_for_a_server_without_a_clock(nodes: Nodes) -> peer::Result {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    nodes[0].call(work_hourly, (listener.local_addr()?,)).await?;
+    let (mut stream, latency) = (listener.accept()?.0, Duration::from_millis(5));
+    thread::spawn(move || {
+        while stream.read_exact(&mut [0]).inspect(|()| thread::sleep(latency)).and_then(|()| stream.write(b"!")).is_ok()
+        {
+        }
+    });
+    nodes[0].disk().delay_syncs(40 * latency).await?;
+    nodes[0].clock().run_for(3 * HOUR + 10 * MINUTE).await?;
+    assert_eq!(nodes[0].call(fired, ()).await?, 3);
     Ok(())
 }

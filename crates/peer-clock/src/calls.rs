@@ -32,8 +32,8 @@ pub(crate) enum Request {
     Pages,
     /// Install a signal handler after which an interrupted call fails.
     InterruptingHandler,
-    /// Trace this thread.
-    Trace(u32),
+    /// Trace this thread, or else be traced.
+    Trace(Option<u32>),
     Read(Reading),
     Wait(TimedCall),
     /// Continue a wait after a stop.
@@ -89,7 +89,7 @@ pub(crate) fn request(caller: &Caller) -> Request {
     match call {
         SYS_execve | SYS_execveat => Request::Exec,
         SYS_rt_sigaction if interrupts(caller) => Request::InterruptingHandler,
-        SYS_ptrace => Request::Trace(if args[0] == PTRACE_TRACEME.into() { tid } else { args[1] as u32 }),
+        SYS_ptrace => Request::Trace((args[0] != u64::from(PTRACE_TRACEME)).then_some(args[1] as u32)),
         SYS_time if args[0] == PAGES_REQUEST => Request::Pages,
         SYS_time => Request::Read(Reading::Time),
         SYS_gettimeofday => Request::Read(Reading::Gettimeofday),

@@ -34,7 +34,7 @@ impl Clock {
 
     /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the clock cannot have it.
     pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), String> {
-        let (_turn, before) = (self.0.turn.lock(), self.formula());
+        let (_turn, before) = (self.0.turn(), self.formula());
         let begin = || Injected { fault, at: Duration::from_nanos((time::monotonic() + before.skipped) as u64) };
         fault.check()?;
         let mut injected = begin();
@@ -51,7 +51,7 @@ impl Clock {
 
     /// Sets the clock to what it would be if it had had only its skips and these faults.
     pub fn keep_only(&self, faults: &[Injected]) {
-        let (_turn, before) = (self.0.turn.lock(), self.formula());
+        let (_turn, before) = (self.0.turn(), self.formula());
         let healed = Formula { skipped: before.skipped, ..Formula::true_clock(time::base()) };
         let formula = faults.iter().copied().fold(healed, Formula::with);
         self.change(!before.is_true() || !formula.is_true(), |_| formula, |fault| faults.contains(fault));

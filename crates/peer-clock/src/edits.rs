@@ -1,26 +1,31 @@
 //! The changes that the tracer makes to the system calls of a node.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
 
-use peer_inspect::{Editor, Moment, SystemCall};
+use peer_inspect::{Editor, Moment, RESTART, RESTART_BY_ACTION, SystemCall};
 use peer_seccomp::Answer;
 
-use crate::errand::{Errand, RESTART};
+use crate::errand::Errand;
 use crate::escapes;
+use crate::formula::SECOND;
 use crate::os::{caller, time};
 use crate::timeouts::{Limit, TimedCall};
 
-/// `ERESTARTSYS` of the kernel. A timed call has this result only if it was interrupted while it was suspended.
-const NOT_BEGUN: i64 = -512;
+/// What a wait shares with its editors. It lives until the thread begins another wait, which may have the same registers.
+#[derive(Default)]
+pub(crate) struct Ticket {
+    pub(crate) is_ending: AtomicBool,
+    /// The time with which the tracer has started a countdown again.
+    pub(crate) restarted_with: AtomicI64,
+}
 
 /// Ends a wait with the result of its time-out, or lets a countdown start again with the time that is left.
 pub(crate) struct Shorten {
     pub(crate) errand: Errand,
     pub(crate) timed: TimedCall,
-    /// Lives until the thread begins another wait, which may have the same registers.
-    pub(crate) ticket: Weak<AtomicBool>,
+    pub(crate) ticket: Weak<Ticket>,
     pub(crate) due: i64,
 }
 
@@ -30,14 +35,15 @@ impl Editor for Shorten {
     }
 
     fn edit(&mut self, call: &mut SystemCall, _: Moment) -> bool {
-        let Self { timed, .. } = *self;
-        let is_same = timed.is(call.number, call.arguments) && self.ticket.strong_count() > 0;
-        if is_same && call.is_interrupted() && call.result != NOT_BEGUN {
-            let left @ [seconds, nanos] = time::timespec((self.due - time::monotonic()).max(0));
+        let (timed, Some(ticket)) = (self.timed, self.ticket.upgrade()) else { return false };
+        // A call that was still suspended comes to the clock again.
+        if timed.is(call.number, call.arguments) && call.is_interrupted() && call.result != RESTART_BY_ACTION {
+            let left = (self.due - time::monotonic()).max(0);
             match timed.limit {
                 // Only the kernel can clear the descriptor sets of `select`.
-                Limit::Countdown(unit) if left != [0; 2] || !timed.is_sleep() => {
-                    if caller::write(self.errand.tid, timed.operand, &[seconds, nanos / unit]).is_ok() {
+                Limit::Countdown(unit) if left > 0 || !timed.is_sleep() => {
+                    if caller::write(self.errand.tid, timed.operand, &[left / SECOND, left % SECOND / unit]).is_ok() {
+                        ticket.restarted_with.store(left / unit * unit, SeqCst);
                         (call.number, call.result) = (timed.number, RESTART);
                     }
                 }
@@ -53,8 +59,7 @@ pub(crate) struct Prolong {
     /// `None` once the call has been interrupted.
     pub(crate) errand: Option<Errand>,
     pub(crate) timed: TimedCall,
-    /// As in [`Shorten`]. Its value tells whether the wait is being ended.
-    pub(crate) ticket: Weak<AtomicBool>,
+    pub(crate) ticket: Weak<Ticket>,
     pub(crate) is_replaced: bool,
 }
 
@@ -67,7 +72,7 @@ impl Editor for Prolong {
     }
 
     fn edit(&mut self, call: &mut SystemCall, moment: Moment) -> bool {
-        let is_current = self.ticket.upgrade().is_some_and(|is_ending| !is_ending.load(SeqCst));
+        let is_current = self.ticket.upgrade().is_some_and(|ticket| !ticket.is_ending.load(SeqCst));
         self.errand = None;
         if self.is_replaced {
             let result = if call.is_interrupted() { RESTART } else { call.result };
@@ -77,13 +82,13 @@ impl Editor for Prolong {
         match moment {
             _ if !is_current || !self.timed.is(call.number, call.arguments) => return false,
             Moment::Entry => ((call.number, call.arguments), self.is_replaced) = (self.timed.unlimited(), true),
-            Moment::Return => return call.is_interrupted() && call.result != NOT_BEGUN,
+            Moment::Return => return call.is_interrupted() && call.result != RESTART_BY_ACTION,
         }
         true
     }
 }
 
-/// Makes the next read of a timerfd fail with `ECANCELED`. Each thread of the process has one.
+/// Makes the next read of a timerfd fail with `ECANCELED`. Each thread of the process gets such an editor.
 pub(crate) struct Cancel {
     pub(crate) errand: Option<Errand>,
     pub(crate) fd: i32,

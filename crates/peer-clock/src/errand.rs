@@ -14,9 +14,6 @@ use peer_seccomp::Answer;
 use crate::interface::{Escape, Event, Observer};
 use crate::os::caller::Caller;
 
-/// `ERESTARTNOHAND` of the kernel: an interrupted call fails if a signal handler runs, and otherwise starts again.
-pub(crate) const RESTART: i64 = -514;
-
 static NEXT: AtomicU64 = AtomicU64::new(0);
 
 /// Tracks the unfinished errands of a clock, and reports what escapes from it.

@@ -3,8 +3,7 @@
 use crate::interface::Escape;
 
 /// Docker refuses `pidfd_getfd` by default, and keeps root from tracing other users.
-pub(crate) const PERMIT: &str = "run the test as the server's user, without a debugger, and in a container with \
-    `--cap-add SYS_PTRACE`";
+pub(crate) const PERMIT: &str = "if it changes its user or runs in a container, the test needs `CAP_SYS_PTRACE` (in Docker, `--cap-add SYS_PTRACE`)";
 
 pub(crate) const IO_URING: Escape =
     Escape { what: "`io_uring`", remedy: "turn it off in the server if its time-outs matter", is_wall: false };

@@ -53,6 +53,14 @@ impl Members {
         })
     }
 
+    /// Returns the thread that has the number `id` in the pid namespace of `caller`, or `caller` if there is none.
+    pub(crate) fn named_by(&mut self, caller: u32, id: u32) -> u32 {
+        let ids = |tid| Some(Proc::Id(tid).status().ok()?.get("NSpid")?.to_owned());
+        let Some(depth @ 1..) = ids(caller).map(|ids| ids.matches('\t').count()) else { return id };
+        let is_it = |tid: &u32| ids(*tid).is_some_and(|ids| ids.split('\t').nth(depth) == Some(&id.to_string()));
+        self.processes().into_values().flatten().find(is_it).unwrap_or(caller)
+    }
+
     /// Lists the processes of the known threads, and their descendants.
     pub(crate) fn processes(&mut self) -> Processes {
         let (mut all, mut found) = (Processes::new(), HashSet::new());

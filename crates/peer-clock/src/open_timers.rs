@@ -18,19 +18,30 @@ pub(crate) struct OpenTimer {
     pub(crate) file: OwnedFd,
 }
 
-/// Returns the timers that a jump cancels if `is_wall`, or else the running ones without a wall-clock deadline.
-pub(crate) fn find(processes: &Processes, is_wall: bool, errands: &Errands) -> Vec<OpenTimer> {
+/// How a timerfd depends on the clocks.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Kind {
+    /// Its time is relative, or on a monotonic clock.
+    Monotonic,
+    Wall,
+    /// Like `Wall`, with `TFD_TIMER_CANCEL_ON_SET`.
+    Cancellable,
+}
+
+pub(crate) fn find(processes: &Processes, wanted: Kind, errands: &Errands) -> Vec<OpenTimer> {
     let open = |pid, fd| {
         std::fs::read_link(Proc::Id(pid).descriptor(fd)).ok().filter(|it| it.as_os_str() == "anon_inode:[timerfd]")?;
         let info = Proc::Id(pid).descriptor_info(fd).ok()?;
         let flags = info.number_in(8, "settime flags")? as i32;
-        let is_wanted = match timers::has_wall_clock(&info) && flags & libc::TFD_TIMER_ABSTIME != 0 {
-            true => is_wall && flags & libc::TFD_TIMER_CANCEL_ON_SET != 0,
-            false => !is_wall && ["it_value", "it_interval"].iter().any(|time| info.get(time) != Some("(0, 0)")),
+        let kind = match timers::has_wall_clock(&info) && flags & libc::TFD_TIMER_ABSTIME != 0 {
+            true if flags & libc::TFD_TIMER_CANCEL_ON_SET != 0 => Kind::Cancellable,
+            true => Kind::Wall,
+            false => Kind::Monotonic,
         };
-        let copied = is_wanted.then(|| timers::copy(pid, fd))?;
-        if copied.as_ref().is_err_and(|error| error.raw_os_error() != Some(libc::EBADF)) {
-            errands.refused(pid, escapes::closed_timer(is_wall));
+        let (copied, is_running) =
+            ((kind == wanted).then(|| timers::copy(pid, fd))?, info.get("it_value")? != "(0, 0)");
+        if is_running && copied.as_ref().is_err_and(|error| error.raw_os_error() != Some(libc::EBADF)) {
+            errands.refused(pid, escapes::closed_timer(kind != Kind::Monotonic));
         }
         Some(OpenTimer { pid, fd, file: copied.ok()? })
     };
@@ -65,8 +76,9 @@ pub(crate) fn shorten(timers: &[OpenTimer], by: i64) {
 /// Calls `jump`, and cancels each timer with `TFD_TIMER_CANCEL_ON_SET`: its readers wake, and the next read fails.
 /// Returns the process of such a timer.
 pub(crate) fn cancel(processes: &Processes, errands: &Arc<Errands>, jump: impl FnOnce()) -> Option<u32> {
-    let timers =
-        Vec::from_iter(find(processes, true, errands).into_iter().map(|it| (it, Arc::<AtomicBool>::default())));
+    let timers = Vec::from_iter(
+        find(processes, Kind::Cancellable, errands).into_iter().map(|it| (it, Arc::<AtomicBool>::default())),
+    );
     for (OpenTimer { pid, fd, .. }, is_done) in &timers {
         for tid in &processes[pid] {
             let (errand, is_done) = (Some(errands.begin(*tid, None)), Arc::clone(is_done));

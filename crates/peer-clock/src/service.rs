@@ -6,6 +6,7 @@ use std::sync::Arc;
 use peer_base::os::processes;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::timeouts::debugged;
+use peer_inspect::RESTART_ALWAYS;
 use peer_seccomp::{Answer, Listener, Notification, Rule, Service};
 use tokio::sync::oneshot;
 
@@ -19,9 +20,6 @@ use crate::state::{Shared, State};
 use crate::timeouts::{Limit, TimedCall};
 use crate::waits::{Need, Wait};
 use crate::{escapes, timers};
-
-/// `ERESTARTNOINTR` of the kernel: an interrupted call starts again, even after a signal handler.
-const RESTART_ALWAYS: i64 = -513;
 
 pub(crate) fn start(clock: Arc<Shared>) -> (Arc<dyn Service>, FirstExec) {
     let (first_exec, result) = oneshot::channel();
@@ -76,18 +74,19 @@ impl Server {
                 return Ok(None);
             }
             Request::Pages => {
+                (thread.wait, thread.is_outdated) = (None, false); // It runs a new program.
                 caller.listener.answer_with_descriptor(&caller.call, pages, true);
                 return Ok(None);
             }
             // The guard would keep the user's debugger away.
             Request::InterruptingHandler if debugged().is_none() => {
                 let errand = errand();
-                peer_inspect::guard(caller.pid(), move || drop(errand));
+                peer_inspect::guard(tid, move || drop(errand));
                 return Ok(None);
             }
             Request::Trace(target) => {
-                let mut errand = errand();
-                peer_inspect::make_way(processes::of_thread(*target), tid, move |restarts| {
+                let (mut errand, target) = (errand(), target.map_or(tid, |id| state.members.named_by(tid, id)));
+                peer_inspect::make_way(processes::of_thread(target), tid, move |restarts| {
                     errand.answer(if restarts { Answer::Value(RESTART_ALWAYS) } else { Answer::Continue });
                 });
                 return Ok(None);
@@ -98,14 +97,15 @@ impl Server {
                 Answer::Value(read(caller, reading, &formula)?)
             }
             Request::Wait(timed) => {
-                let wait = match thread.wait.take().filter(|it| it.timed == *timed && peer_inspect::is_repeating(tid)) {
-                    Some(interrupted) => interrupted.resumed(Some(now)),
-                    None => Wait::read(caller, *timed, &formula, now)?,
-                };
+                let (previous, wait) = (thread.wait.take(), Wait::read(caller, *timed, &formula, now)?);
                 let is_outdated = wait.length > 0 && std::mem::take(&mut thread.is_outdated);
-                match timed.spurious().filter(|_| is_outdated) {
-                    Some(result) => Answer::Value(result),
-                    None => return self.begin_wait(caller, wait, state, now),
+                match (previous.filter(|previous| previous.is_continued_by(&wait, tid)), timed.spurious()) {
+                    (Some(previous), _) => return self.begin_wait(caller, previous.resumed(Some(&wait)), state, now),
+                    (None, Some(result)) if is_outdated => {
+                        thread.wait = Some(wait.woken());
+                        Answer::Value(result)
+                    }
+                    (None, _) => return self.begin_wait(caller, wait, state, now),
                 }
             }
             Request::Resume => match thread.wait.take().filter(|wait| wait.timed.args == caller.call.args) {

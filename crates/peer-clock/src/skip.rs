@@ -7,20 +7,27 @@
 use std::time::Duration;
 
 use peer_base::os::procfs::{Proc, RunState};
+use peer_base::util::timeouts::STOP_POLL;
 use peer_report::facts::clock_fault::ClockFault;
 
 use crate::formula::{SECOND, nanos};
 use crate::interface::{Injected, Witness};
 use crate::members::{Processes, blocked_call};
+use crate::open_timers::{self, Kind, OpenTimer};
 use crate::os::time;
 use crate::pace::Pace;
 use crate::state::Shared;
-use crate::{open_timers, unskipped};
+use crate::{timers, unskipped};
 
 /// The processor time that the nodes may use while a skip waits for them to rest.
 const PATIENCE: i64 = SECOND / 10;
 /// The real time of that wait is limited to this multiple, which leaves room for a busy machine.
 const SLOWDOWN: i64 = 50;
+/// After this time, data that a node has sent is taken to need no reply.
+const REPLY: i64 = SECOND / 10;
+
+/// Stands for the timer of a thread that has yet to begin its next wait.
+const IMMINENT: (i64, i64) = (0, 0);
 
 /// See `Clock::skip`. The clocks are distinct, and sorted by address.
 pub(crate) fn skip(
@@ -28,40 +35,48 @@ pub(crate) fn skip(
     total: Duration,
     goes_on: Option<&dyn Fn() -> bool>,
 ) -> Result<Vec<Witness>, String> {
-    let fault = Injected { fault: ClockFault::Skip(total), at: Duration::ZERO };
-    let (mut left, mut pace, mut witnesses) = (nanos(total), Pace::new(nanos(total)), Vec::new());
-    let mut patience = PATIENCE;
-    while left > 0 && goes_on.is_none_or(|goes_on| goes_on()) {
-        let _turns: Vec<_> = clocks.iter().map(|clock| clock.turn.lock()).collect();
-        clocks.iter().try_for_each(|clock| clock.state.lock().formula.after(left).check(time::monotonic()))?;
-        let nodes = freeze_at_rest(clocks, &mut patience);
-        let files: Vec<_> = nodes.iter().map(|it| open_timers::find(&it.processes, false, &it.clock.errands)).collect();
-        let mut timers: Vec<_> = nodes.iter().flat_map(Node::timers).collect();
-        let of_files = files.iter().flatten().map(|timer| time::timer_left(&timer.file));
-        timers.extend(of_files.filter(|left| *left > 0).map(|left| (left, left)));
-        let by = if goes_on.is_some() { pace.step(&timers).min(left) } else { left };
-        for (Node { clock, processes, awake }, files) in nodes.iter().zip(&files) {
-            let (state, is_first) = (&mut *clock.state.lock(), left == nanos(total));
-            awake.iter().for_each(|(tid, _)| state.members.note(*tid).is_outdated = true);
-            state.alarms.report(processes, &clock.errands);
-            if is_first || by == left {
-                unskipped::report_waits(processes, &clock.errands);
+    let (total, begun, mut patience) = (nanos(total), time::monotonic(), PATIENCE);
+    let (mut pace, mut skipped, mut last_step, mut witnesses) = (Pace::new(total), 0, begun, Vec::new());
+    loop {
+        let _turns: Vec<_> = clocks.iter().map(|clock| clock.turn()).collect();
+        clocks.iter().try_for_each(|it| it.state.lock().formula.after(total - skipped).check(time::monotonic()))?;
+        let (nodes, now) = (freeze_at_rest(clocks, &mut patience), time::monotonic());
+        let thaw = || clocks.iter().for_each(|clock| clock.readers.pages.thaw());
+        // The real time of a run is a part of it.
+        let mut by = total - skipped - goes_on.map_or(0, |_| now - begun);
+        if by <= 0 || goes_on.is_some_and(|goes_on| !goes_on()) {
+            thaw();
+            return Ok(witnesses);
+        }
+        let files: Vec<_> = nodes.iter().map(Node::files).collect();
+        let mut timers: Vec<_> = nodes.iter().zip(&files).flat_map(|(node, files)| node.timers(files)).collect();
+        let has_timers = !timers.is_empty();
+        if goes_on.is_some() {
+            // The next timer of a thread that runs is not known. One may also have woken while the timers were listed.
+            if patience < PATIENCE || pace.step(&timers) > pace.grain && !nodes.clone().iter_mut().all(Node::rests) {
+                timers.push(IMMINENT);
             }
-            open_timers::shorten(files, by);
-            clock.change(state, |old| old.after(by), |_| true);
-            witnesses.extend(is_first.then(|| clock.readers.watch(fault)));
-            if !timers.is_empty() {
-                clock.readers.pages.mark_read(false);
+            by = by.min(pace.step(&timers));
+            if now - last_step < pace.grace(by) && nodes.iter().any(Node::may_await_reply) {
+                thaw();
+                std::thread::park_timeout(STOP_POLL);
+                continue;
             }
         }
-        left -= by;
+        for (node, files) in nodes.iter().zip(&files) {
+            if skipped == 0 || by > total / 2 {
+                unskipped::report_waits(&node.processes, &node.clock.errands);
+            }
+            node.skip(by, files, has_timers);
+            let fault = Injected { fault: ClockFault::Skip(Duration::ZERO), at: Duration::ZERO };
+            witnesses.extend((skipped == 0).then(|| node.clock.readers.watch(fault)));
+        }
+        pace.record(by);
+        (skipped, last_step) = (skipped + by, now);
     }
-    let _turns: Vec<_> = clocks.iter().map(|clock| clock.turn.lock()).collect();
-    freeze_at_rest(clocks, &mut patience).iter().for_each(|node| node.clock.readers.pages.thaw());
-    Ok(witnesses)
 }
 
-/// Freezes the clocks when their nodes rest, or else when `patience` is used up, which halves it for the next time.
+/// Freezes the clocks when their nodes rest, or else when `patience` is used up. In that case, the next wait is half as long.
 fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> Vec<Node<'a>> {
     clocks.iter().for_each(|clock| clock.errands.wait());
     let (begun, mut used_before) = (time::monotonic(), None);
@@ -70,13 +85,14 @@ fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> Vec<Node<'a>
         let used: i64 = nodes.iter().flat_map(|node| node.processes.keys().copied()).map(time::processor_time).sum();
         let waited = time::monotonic() - begun;
         let is_overdue = used - *used_before.get_or_insert(used) > *patience || waited > SLOWDOWN * *patience;
-        // The first look keeps threads from spinning on a frozen clock. Two looks also find work that changes threads.
+        // The first look keeps threads from spinning on a frozen clock. It is also a second chance to see a thread that
+        // another one wakes between the reads of their states.
         if is_overdue || nodes.iter_mut().all(Node::rests) {
             clocks.iter().for_each(|clock| clock.readers.pages.freeze());
             let restless = nodes.iter_mut().map(Node::rests).filter(|rests| !rests).count();
             if restless == 0 || is_overdue {
                 *patience = if restless == 0 { PATIENCE } else { (*patience / 2).max(PATIENCE / 100) };
-                nodes.iter().for_each(Node::catch_up);
+                nodes.iter().for_each(|node| node.catch_up(*patience));
                 return nodes;
             }
             clocks.iter().for_each(|clock| clock.readers.pages.thaw());
@@ -86,6 +102,7 @@ fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> Vec<Node<'a>
     }
 }
 
+#[derive(Clone)]
 struct Node<'a> {
     clock: &'a Shared,
     processes: Processes,
@@ -115,26 +132,47 @@ impl<'a> Node<'a> {
         was_served && !has_changed && self.is_served() && self.awake.iter().all(|(_, is_paused)| *is_paused)
     }
 
-    /// A thread whose call is suspended seems to be asleep, although the clock does not know its wait yet.
+    /// A thread whose call is suspended seems to be asleep, although it waits only for its clock or its disk.
     fn is_served(&self) -> bool {
-        self.clock.state.lock().listener.upgrade().is_none_or(|listener| listener.has_caught_up())
+        self.clock.state.lock().listener.upgrade().is_none_or(|listener| listener.is_idle())
     }
 
-    fn catch_up(&self) {
-        let limit = time::monotonic() + PATIENCE;
+    fn catch_up(&self, patience: i64) {
+        let limit = time::monotonic() + patience;
         while !self.is_served() && time::monotonic() < limit {
             std::thread::yield_now();
         }
     }
 
-    /// Returns the remaining time and the whole length of each wait and wall-clock timer.
-    fn timers(&self) -> Vec<(i64, i64)> {
+    fn files(&self) -> Vec<OpenTimer> {
+        open_timers::find(&self.processes, Kind::Monotonic, &self.clock.errands)
+    }
+
+    /// Returns the remaining time and the whole length of each wait and timerfd.
+    fn timers(&self, files: &[OpenTimer]) -> Vec<(i64, i64)> {
         let (state, now) = (&mut *self.clock.state.lock(), time::monotonic());
-        // A thread that has just woken up has yet to begin its next wait, so it counts as a short timer.
         let waits = state.members.waits(|_| true).map(|(_, wait)| match wait.due - now {
-            ..=0 => (0, 0),
+            ..=0 => IMMINENT,
             left => (left, wait.length),
         });
-        waits.chain(state.timers.dues().filter(|due| *due > now).map(|due| (due - now, due - now))).collect()
+        let others = files.iter().map(|it| time::timer_left(&it.file)).chain(state.timers.dues().map(|due| due - now));
+        waits.chain(others.filter(|left| *left > 0).map(|left| (left, left))).collect()
+    }
+
+    /// A reply takes real time if it crosses a test network, or comes from a process with another clock.
+    fn may_await_reply(&self) -> bool {
+        let sockets = |pid| Proc::Id(pid).sockets().into_iter().flat_map(move |(fd, _)| timers::copy(pid, fd));
+        self.processes.keys().copied().flat_map(sockets).filter_map(time::unanswered_for).any(|time| time < REPLY)
+    }
+
+    fn skip(&self, by: i64, files: &[OpenTimer], has_timers: bool) {
+        let (clock, state) = (self.clock, &mut *self.clock.state.lock());
+        self.awake.iter().for_each(|(tid, _)| state.members.note(*tid).is_outdated = true);
+        state.alarms.report(&self.processes, &clock.errands);
+        open_timers::shorten(files, by);
+        clock.change(state, |old| old.after(by), |_| true);
+        if has_timers {
+            clock.readers.pages.mark_read(false);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
@@ -25,8 +25,9 @@ use crate::waits::{Need, Wait};
 pub(crate) struct Shared {
     pub(crate) readers: Arc<Readers>,
     pub(crate) errands: Arc<Errands>,
-    /// Held by the thread that freezes or changes the clock.
-    pub(crate) turn: Mutex<()>,
+    turn: Mutex<()>,
+    /// Held by the thread whose turn is next, so that the steps of a run cannot starve it.
+    queue: Mutex<()>,
     pub(crate) state: Mutex<State>,
     /// Wakes the thread that ends the waits.
     bell: mpsc::SyncSender<()>,
@@ -48,8 +49,8 @@ pub(crate) struct State {
 impl Shared {
     pub(crate) fn new(observer: Observer) -> io::Result<Arc<Self>> {
         let ((bell, rings), readers) = (mpsc::sync_channel(1), Readers::new(Pages::new()?));
-        let (errands, (turn, state)) = (Errands::new(observer), Default::default());
-        let shared = Arc::new(Self { readers, errands, turn, state, bell });
+        let (errands, (turn, queue, state)) = (Errands::new(observer), Default::default());
+        let shared = Arc::new(Self { readers, errands, turn, queue, state, bell });
         let (clock, mut pause) = (Arc::downgrade(&shared), Duration::MAX);
         threads::spawn("peer-clock", move || {
             while rings.recv_timeout(pause) != Err(RecvTimeoutError::Disconnected) {
@@ -58,6 +59,12 @@ impl Shared {
             }
         })?;
         Ok(shared)
+    }
+
+    /// Waits for the right to freeze or change the clock.
+    pub(crate) fn turn(&self) -> MutexGuard<'_, ()> {
+        let _next = self.queue.lock();
+        self.turn.lock()
     }
 
     /// Replaces the formula, and moves the deadlines of the node as a change of a real clock does. `stays` selects
@@ -92,10 +99,10 @@ impl Shared {
     /// Hands to the tracer the waits that need it now. Returns when the next one does.
     fn attend(&self, state: &mut State, is_skip: bool) -> Option<i64> {
         let now = time::monotonic();
-        let is_urgent = |wait: &Wait| match wait.need(now) {
-            // After a signal or a pause, the call would go on with the kernel's own remaining time.
-            Need::EndAt(_) => is_skip && matches!(wait.timed.limit, Limit::Countdown(_)),
-            need => need != Need::Nothing,
+        // After a signal or a pause, a countdown would go on with the kernel's own remaining time.
+        let is_urgent = |wait: &Wait| {
+            matches!(wait.need(now), Need::EndNow | Need::Prolong)
+                || is_skip && matches!(wait.timed.limit, Limit::Countdown(_))
         };
         for (tid, wait) in state.members.waits(is_urgent) {
             let errand = self.errands.begin(tid, None);

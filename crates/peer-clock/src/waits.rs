@@ -5,11 +5,11 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::atomic::Ordering::SeqCst;
 
 use peer_inspect::edit_calls;
 
-use crate::edits::{Prolong, Shorten};
+use crate::edits::{Prolong, Shorten, Ticket};
 use crate::errand::Errand;
 use crate::formula::Formula;
 use crate::os::caller::Caller;
@@ -26,7 +26,7 @@ pub(crate) struct Wait {
     /// When the kernel ends the wait, unless it is prolonged.
     kernel_end: i64,
     is_prolonged: bool,
-    is_ending: Arc<AtomicBool>,
+    ticket: Arc<Ticket>,
 }
 
 /// What must be done so that a wait ends when it is due.
@@ -54,16 +54,28 @@ impl Wait {
             Limit::At(_) => (limit, limit - if timed.is_wall() { clock.base } else { 0 }),
             _ => (limit.saturating_add(now + clock.skipped), limit.saturating_add(now)),
         };
-        let (due, length, is_prolonged, is_ending) = Default::default();
-        let mut wait = Self { timed, deadline, due, length, kernel_end, is_prolonged, is_ending };
+        let (due, length, is_prolonged, ticket) = Default::default();
+        let mut wait = Self { timed, deadline, due, length, kernel_end, is_prolonged, ticket };
         wait.follow(clock, now);
         Self { length: wait.due.saturating_sub(now), ..wait }
     }
 
-    /// Returns the wait after the kernel has resumed its call, or after the tracer has `repeated` it at that time.
-    pub(crate) fn resumed(self, repeated: Option<i64>) -> Self {
-        let kernel_end = repeated.map_or(self.kernel_end, |now| now.saturating_add(self.length));
-        Self { kernel_end, is_prolonged: false, is_ending: Arc::default(), ..self }
+    /// Whether the call of `next` only continues this wait, because the tracer has started it again.
+    pub(crate) fn is_continued_by(&self, next: &Self, tid: u32) -> bool {
+        let is_restarted = next.length > 0 && self.ticket.restarted_with.load(SeqCst) == next.length;
+        self.timed == next.timed && (is_restarted || peer_inspect::is_repeating(tid))
+    }
+
+    /// Returns the wait after an interruption. It goes on in the call of `next`, or else in its own.
+    pub(crate) fn resumed(self, next: Option<&Self>) -> Self {
+        Self { kernel_end: next.unwrap_or(&self).kernel_end, is_prolonged: false, ticket: Arc::default(), ..self }
+    }
+
+    /// Returns the wait after a spurious wake-up. If the tracer takes that for its own interruption and repeats the call,
+    /// the wait is due at once.
+    pub(crate) fn woken(self) -> Self {
+        self.ticket.is_ending.store(true, SeqCst);
+        Self { deadline: 0, due: 0, ..self }
     }
 
     /// Moves the end of the wait after a change of the clock.
@@ -74,7 +86,7 @@ impl Wait {
     pub(crate) fn need(&self, now: i64) -> Need {
         let (due, kernel_end) = (self.due.max(now), self.kernel_end.max(now));
         match self.is_prolonged || due < kernel_end {
-            _ if self.is_ending.load(SeqCst) => Need::Nothing,
+            _ if self.ticket.is_ending.load(SeqCst) => Need::Nothing,
             true if due == now => Need::EndNow,
             true => Need::EndAt(due),
             false if due > kernel_end && self.timed.is_wall() => Need::Prolong,
@@ -83,14 +95,14 @@ impl Wait {
     }
 
     pub(crate) fn shorten(&self, errand: Errand, now: i64) {
-        self.is_ending.store(self.due <= now, SeqCst);
-        let (timed, ticket, due) = (self.timed, Arc::downgrade(&self.is_ending), self.due);
+        self.ticket.is_ending.store(self.due <= now, SeqCst);
+        let (timed, ticket, due) = (self.timed, Arc::downgrade(&self.ticket), self.due);
         edit_calls(errand.tid, Box::new(Shorten { errand, timed, ticket, due }));
     }
 
     pub(crate) fn prolong(&mut self, errand: Errand) {
         self.is_prolonged = true;
-        let (timed, ticket) = (self.timed, Arc::downgrade(&self.is_ending));
+        let (timed, ticket) = (self.timed, Arc::downgrade(&self.ticket));
         edit_calls(errand.tid, Box::new(Prolong { errand: Some(errand), timed, ticket, is_replaced: false }));
     }
 }

@@ -144,7 +144,7 @@ fn skip_blocking(
     goes_on: &dyn Fn() -> bool,
 ) -> Result<(FaultBand, Caveat), Error> {
     let (operation, Passage { time, is_stepped }) = (passage.operation(), passage);
-    let what = format!("{}{}", ClockFault::Skip(time), if is_stepped { " in steps" } else { "" });
+    let what = if is_stepped { format!("run_for {}", in_one_unit(time)) } else { ClockFault::Skip(time).to_string() };
     let text = format!("{}: {what}", Vec::from_iter(nodes.iter().map(|node| node.id.shown().to_string())).join(", "));
     // A node may crash during the skip, and the report must then have the band.
     let band = band(&text, nodes);

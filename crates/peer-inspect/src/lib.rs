@@ -36,7 +36,9 @@ pub use none::{
 #[cfg(exec)]
 pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
 #[cfg(exec)]
-pub use os::tracer::{Editor, Execution, Moment, NewProgram, SystemCall, is_stopped};
+pub use os::tracer::{
+    Editor, Execution, Moment, NewProgram, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall, is_stopped,
+};
 use peer_base::diag::stacks as view;
 #[cfg(all(fuzzing, stacks))]
 pub use traced::garbage;

@@ -5,7 +5,6 @@ use std::ffi::c_long;
 use std::io;
 use std::mem::offset_of;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use libc::{BPF_JEQ, seccomp_data, sock_filter};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -198,25 +197,19 @@ pub enum Answer {
 
 /// Receives the system calls that a filter suspends. Once the listener is closed, these calls fail with `ENOSYS`.
 #[derive(Debug)]
-pub struct Listener {
-    fd: OwnedFd,
-    /// Whether the thread that calls [`next`](Self::next) is at work on a call.
-    is_at_work: AtomicBool,
-}
+pub struct Listener(OwnedFd);
 
 impl Listener {
     /// Blocks until the filter suspends the next system call. Returns `None` when no thread has the filter any more.
     /// Only one thread may use this method.
     pub fn next(&self) -> io::Result<Option<Notification>> {
         loop {
-            let mut polled = [PollFd::new(&self.fd, PollFlags::IN)];
-            self.is_at_work.store(false, Ordering::SeqCst);
+            let mut polled = [PollFd::new(&self.0, PollFlags::IN)];
             retry_on_intr(|| poll(&mut polled, None))?;
             let events = polled[0].revents();
             if events.contains(PollFlags::HUP) {
                 return Ok(None);
             }
-            self.is_at_work.store(true, Ordering::SeqCst);
             if events.contains(PollFlags::IN)
                 && let Some(notification) = self.receive()?
             {
@@ -225,12 +218,10 @@ impl Listener {
         }
     }
 
-    /// Whether each call that was suspended before this moment has reached its service.
-    pub fn has_caught_up(&self) -> bool {
-        let mut polled = [PollFd::new(&self.fd, PollFlags::IN)];
-        poll(&mut polled, Some(&Default::default())).is_ok()
-            && !polled[0].revents().intersects(PollFlags::IN | PollFlags::ERR)
-            && !self.is_at_work.load(Ordering::SeqCst)
+    /// Whether no call is waiting to be received or answered.
+    pub fn is_idle(&self) -> bool {
+        let mut polled = [PollFd::new(&self.0, PollFlags::IN | PollFlags::OUT)];
+        poll(&mut polled, Some(&Default::default())).is_ok() && (polled[0].revents() - PollFlags::HUP).is_empty()
     }
 
     /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
@@ -254,7 +245,7 @@ impl Listener {
     pub fn receive_promptly(&self) {
         const SYNC_WAKE_UP: usize = 1;
         // SAFETY: `SET_FLAGS` takes an integer.
-        unsafe { libc::ioctl(self.fd.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
+        unsafe { libc::ioctl(self.0.as_raw_fd(), SET_FLAGS as _, SYNC_WAKE_UP) };
     }
 
     /// Whether the thread is still suspended in this system call. If so, its thread id has not been reused.
@@ -325,7 +316,7 @@ impl Listener {
     /// `T` must be the type that `request` takes.
     unsafe fn control<T>(&self, request: Opcode, argument: &mut T) -> Result<(), Errno> {
         // SAFETY: the caller guarantees that `T` is the argument type of `request`.
-        retry_on_intr(|| match unsafe { libc::ioctl(self.fd.as_raw_fd(), request as _, &raw mut *argument) } {
+        retry_on_intr(|| match unsafe { libc::ioctl(self.0.as_raw_fd(), request as _, &raw mut *argument) } {
             ..0 => Err(last_errno()),
             _ => Ok(()),
         })
@@ -334,13 +325,13 @@ impl Listener {
 
 impl From<OwnedFd> for Listener {
     fn from(fd: OwnedFd) -> Self {
-        Self { fd, is_at_work: false.into() }
+        Self(fd)
     }
 }
 
 impl AsFd for Listener {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.fd.as_fd()
+        self.0.as_fd()
     }
 }
 

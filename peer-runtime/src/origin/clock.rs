@@ -1,5 +1,6 @@
 //! The clock of a peer: skipped time, and the faults of its wall clock.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -36,7 +37,7 @@ use crate::faults::clock::{Passage, WallClock};
 /// | `CLOCK_MONOTONIC`, its raw and coarse forms, and `CLOCK_BOOTTIME` | follows | unaffected |
 /// | a wall-clock deadline of a condition variable, semaphore, mutex or other futex, of a sleep, or of a timerfd | follows | follows |
 /// | their other time-outs, and those of `epoll_wait`, `poll`, `select`, `sigtimedwait`, `semtimedop` and `io_getevents` | follows | unaffected |
-/// | a timerfd with `TFD_TIMER_CANCEL_ON_SET` | follows | a jump cancels it; a strobe does so once, and warns |
+/// | a timerfd with `TFD_TIMER_CANCEL_ON_SET` | follows | a jump cancels it for the threads that exist then; a strobe does so once, and warns |
 /// | the interval of a timerfd with a wall-clock deadline | warns | warns |
 /// | a deadline of a POSIX timer, message queue, priority-inheriting mutex, `futex_wait` or `futex_waitv`; `adjtimex`; `CLOCK_REALTIME_ALARM` | warns | warns if it is on the wall clock |
 /// | a running `alarm`, `setitimer` or relative POSIX timer; a wait with `SO_RCVTIMEO` or `SO_SNDTIMEO` | warns | unaffected |
@@ -68,7 +69,9 @@ impl Clock {
     ///
     /// Before and after the skip, this waits until all threads of the peer sleep, so a timer that a request has just
     /// started counts, and the work of an expired one is usually done. Each of these waits ends after 100 ms of the
-    /// peer's processor time, or after 5 s. A thread that is still running at the skip gets one spurious wake-up, or
+    /// peer's processor time, or after 5 s, as with a delayed sync.
+    ///
+    /// A thread that is still running at the skip gets one spurious wake-up, or
     /// `EINTR`, from its next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
     /// takes its whole time.
     ///
@@ -80,9 +83,13 @@ impl Clock {
 
     /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval ticks each time.
     ///
-    /// An interval that is shorter than a 4,000th of `time` ticks only once in each such part, which is 0.9 s of an
-    /// hour. It can delay the other timers of its thread by as much. A step takes about a millisecond, or several for
-    /// many threads, and that real time passes in addition. Dropping the future ends the run after the present step.
+    /// The real time of the steps counts as a part of `time`. An interval that is shorter than a 4,000th of `time`, which
+    /// is 0.9 s of an hour, may tick only once in each such part. It can delay the other timers of its thread by as much.
+    /// While a thread does not rest, time passes in such parts.
+    ///
+    /// After the peer has sent data over TCP, a step waits up to 100 ms for a reply, but at most its share of 20 s for the
+    /// whole run. Time runs past a slower reply, and past one over UDP or a Unix socket, unless a peer of the same
+    /// [`Clocks`] is at work on it. Dropping the future ends the run after the present step.
     pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
         Clocks::of([&self.0]).run_for(time).await
     }
@@ -129,7 +136,7 @@ impl Clock {
     pub fn device(&self, operation: &str) -> Result<&Arc<dyn WallClock>, Error> {
         self.0.handle.launch_spec().clock.as_ref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own").on(self.0.node()).hint(
-                "for the test's `nodes`, add `clocks` to `#[peer_test]`; for another peer, add \
+                "for the test's `nodes` and `peer::servers`, add `clocks` to `#[peer_test]`; for another peer, add \
                      `clock: true` to `ct_peer!`",
             )
         })
@@ -184,6 +191,8 @@ impl Clocks {
             let device = clock.device(passage.operation())?;
             device.check_skip(passage).map(|()| Arc::clone(device)).map_err(|error| error.on(clock.0.node()))
         };
-        self.0.iter().map(checked).collect()
+        let (mut all, mut seen) = (self.0.iter().map(checked).collect::<Result<Vec<_>, _>>()?, HashSet::new());
+        all.retain(|device| seen.insert(Arc::as_ptr(device).addr()));
+        Ok(all)
     }
 }

@@ -111,6 +111,7 @@ impl Pages {
         self.data().version.fetch_and(!1, SeqCst);
     }
 
+    /// Records a read of the current formula, or a timer on it. `is_wrong` means that a fault was visible.
     pub(crate) fn mark_read(&self, is_wrong: bool) {
         [false, is_wrong].into_iter().for_each(|is_wrong| self.mark(is_wrong).store(self.version(), SeqCst));
     }

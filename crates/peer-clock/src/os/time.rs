@@ -98,3 +98,20 @@ pub(crate) fn timer_left(timer: &OwnedFd) -> i64 {
     unsafe { libc::timerfd_gettime(timer.as_raw_fd(), setting.as_mut_ptr().cast()) };
     of_timespec(setting[1]).unwrap_or_default()
 }
+
+/// Returns the time since a TCP socket has sent data, unless it has received data in a later tick of the kernel.
+pub(crate) fn unanswered_for(socket: OwnedFd) -> Option<i64> {
+    const ESTABLISHED: u8 = 1;
+    const SYN_SENT: u8 = 2;
+    // SAFETY: zeroes are a valid `tcp_info`, and the kernel writes at most `size` bytes.
+    let info = unsafe {
+        let (mut info, mut size) = (std::mem::zeroed::<libc::tcp_info>(), size_of::<libc::tcp_info>() as u32);
+        libc::getsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &raw mut size);
+        info
+    };
+    match (info.tcpi_state, info.tcpi_last_data_sent) {
+        (SYN_SENT, _) => Some(0),
+        (ESTABLISHED, millis) if millis <= info.tcpi_last_data_recv => Some(i64::from(millis) * 1_000_000),
+        _ => None,
+    }
+}

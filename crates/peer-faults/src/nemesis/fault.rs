@@ -295,7 +295,7 @@ impl Fault {
     ///
     /// The sync has saved its data, but does not return until the fault is in effect, or for 5 s at most. Other threads of
     /// the node keep running. The sync is not held for a fault with a [delay](Self::after), a [custom](Self::custom)
-    /// fault, a fault on a [role](Self::of), a `pause` or `slow`.
+    /// fault, a fault on a [role](Self::of), a `pause`, `slow` or `skip_clock`.
     ///
     /// A seed that this release has not chosen, such as 7, draws a delay of up to 50 ms. To hold the sync with any seed,
     /// add `.after(Duration::ZERO..Duration::ZERO)`.

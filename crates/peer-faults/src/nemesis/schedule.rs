@@ -194,12 +194,12 @@ impl Step {
     }
 
     /// Whether the sync that triggers this step waits until the fault is in effect. It does not if the fault first calls
-    /// a function of the test, which may need an answer of that node. Nor can a pause complete while a thread is held.
+    /// a function of the test, which may need an answer of that node. Nor can a pause or a skip complete meanwhile.
     pub(super) fn holds_sync(&self) -> bool {
         let calls_test = matches!(self.action, Action::Custom(_)) || matches!(self.target, Target::Role(_));
         matches!(self.trigger, Some(Trigger { event: Event::Sync(..), delay: Duration::ZERO }))
             && !calls_test
-            && !matches!(self.action, Action::Pause | Action::Slow(_))
+            && !matches!(self.action, Action::Pause | Action::Slow(_) | Action::Clock(ClockFault::Skip(_)))
     }
 
     /// Returns the first version of the format that has this step.

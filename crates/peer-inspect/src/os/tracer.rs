@@ -41,7 +41,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 #[cfg(exec)]
-pub use editor::{Editor, Moment, SystemCall};
+pub use editor::{Editor, Moment, RESTART, RESTART_ALWAYS, RESTART_BY_ACTION, SystemCall};
 use family::NAME;
 #[cfg(exec)]
 pub use program::{Execution, NewProgram};

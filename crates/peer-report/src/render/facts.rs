@@ -44,7 +44,7 @@ pub(crate) fn lines(facts: &NodeFacts) -> Vec<String> {
             .push(format!("the test's last faults: {}", facts.faults.iter().map(fault).collect::<Vec<_>>().join("; ")));
     }
     if facts.escapes.is_some() {
-        lines.push("file times stay real, so a node whose clock has moved sees a wrong age for a new file".to_owned());
+        lines.push("file times stay real when a clock changes, and only a skip moves `Instant` and sleeps".to_owned());
     }
     lines.extend(facts.addresses.iter().map(|it| format!("in the failure, {}", address(it))));
     lines

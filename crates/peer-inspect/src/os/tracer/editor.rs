@@ -6,6 +6,14 @@ use super::blocking::INTERRUPTED;
 use crate::os::ptrace::{self, Stop, StopCause};
 use crate::os::registers::Call;
 
+/// `ERESTARTSYS` of the kernel: the result of an interrupted call that has no time-out, or that a seccomp filter had
+/// suspended. The call starts again, unless a signal handler without `SA_RESTART` runs.
+pub const RESTART_BY_ACTION: i64 = -512;
+/// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
+pub const RESTART_ALWAYS: i64 = -513;
+/// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
+pub const RESTART: i64 = -514;
+
 /// Sees the stops of one thread, from an interruption on.
 pub trait Editor: Send {
     /// Learns whether the thread is traced. If so, the thread stops before it runs more of its code.

@@ -71,7 +71,9 @@ pub(super) fn facts(pid: u32) -> Option<Facts> {
 /// The main function of a tracing thread. Its exit detaches the remaining idle threads without waking them.
 fn trace(inbox: &Arc<Inbox>) {
     if let Ok(alarm) = Alarm::for_this_thread() {
-        Family { inbox, alarm: inbox.alarm.get_or_init(|| alarm), sessions: BTreeMap::new() }.follow();
+        let family = Family { inbox, alarm: inbox.alarm.get_or_init(|| alarm), sessions: BTreeMap::new() };
+        // The entries must go even after a panic, or later jobs would wait for ever.
+        let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| family.follow()));
     }
     TRACED.lock().retain(|_, entry| !Arc::ptr_eq(&entry.inbox, inbox));
 }

@@ -15,13 +15,17 @@ use super::session::Session;
 use crate::os::ptrace::{self, Stop, StopCause, Waited};
 use crate::os::{RunState, processes, run_state};
 
-/// Keeps a process and its future forks traced until they execute a program, and then calls `done`.
+/// Keeps the process of `tid` and its future forks traced until they execute a program, and then calls `done`.
 ///
 /// A signal can interrupt a suspended call until the listener has received it. After a handler without `SA_RESTART`,
 /// the call fails with `EINTR`, even if it is one that never does so, such as `execve`. Only a tracer can restart it.
-pub fn guard(pid: u32, done: impl FnOnce() + Send + 'static) {
+pub fn guard(tid: u32, done: impl FnOnce() + Send + 'static) {
+    let pid = processes::of_thread(tid);
     let _ = family::send(pid, move |family| {
-        family.session(pid).guard();
+        if !family.session(pid).is_guarded() {
+            family::wait_for_other_tracer(tid, Deadline::after(STOPPED));
+            family.session(pid).guard(tid);
+        }
         done();
     });
 }

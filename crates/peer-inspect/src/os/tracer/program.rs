@@ -2,7 +2,7 @@
 
 use std::io;
 
-use super::repeat::RESTART_BY_ACTION;
+use super::editor::RESTART_BY_ACTION;
 use crate::os::ptrace::{self, Resume, Stop, StopCause, Waited};
 use crate::os::registers::Call;
 

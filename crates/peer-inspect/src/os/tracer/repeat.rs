@@ -14,13 +14,10 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 
 use super::blocking::{self, IN_PROGRESS, INTERRUPTED, Wait};
+use super::editor::{RESTART, RESTART_BY_ACTION};
 use crate::os::ptrace;
 use crate::os::registers::Call;
 
-/// `ERESTARTNOHAND` of the kernel: the call starts again, unless a signal handler runs.
-const RESTART: i64 = -514;
-/// `ERESTARTSYS` of the kernel: the result of a transfer that has no time-out and is interrupted by a signal.
-pub(super) const RESTART_BY_ACTION: i64 = -512;
 /// The kernel may end a timed wait late, by up to this duration plus one eighth of the time-out.
 const TIMER_SLACK: Duration = Duration::from_millis(50);
 
@@ -173,17 +170,16 @@ impl Repeat {
 #[allow(non_upper_case_globals, reason = "the names of libc")]
 pub(super) fn restart_suspended(tid: u32, call: &Call) {
     use libc::*;
-    /// `ERESTARTNOINTR` of the kernel: the call starts again, even after a signal handler.
-    const RESTART_ALWAYS: i64 = -513;
     let must_restart = match (call.number(), call.arguments()) {
         (SYS_nanosleep, [time, rest, ..]) | (SYS_clock_nanosleep, [_, _, time, rest, ..]) => rest != 0 && rest != time,
+        (SYS_futex, [_, flags, ..]) => !matches!(flags as c_int & FUTEX_CMD_MASK, FUTEX_WAIT | FUTEX_WAIT_BITSET),
         (SYS_execve | SYS_execveat | SYS_rt_sigaction | SYS_ptrace | SYS_io_uring_setup, _) => true,
         (SYS_clock_gettime | SYS_gettimeofday | SYS_time | SYS_adjtimex | SYS_clock_adjtime, _) => true,
         (SYS_timerfd_settime | SYS_timer_settime | SYS_timer_delete | SYS_setitimer | SYS_alarm, _) => true,
         _ => false,
     };
     if must_restart && call.result() == RESTART_BY_ACTION {
-        call.with_result(RESTART_ALWAYS).write(tid);
+        call.with_result(super::editor::RESTART_ALWAYS).write(tid);
     }
 }
 

@@ -107,13 +107,12 @@ impl Session {
     }
 
     #[cfg(exec)]
-    pub(super) fn guard(&mut self) {
-        if !self.is_guarded() {
-            self.reasons.guard();
-            // What the tracer follows can be changed only at a stop.
-            self.threads.keys().for_each(|tid| _ = ptrace::interrupt(*tid));
-            self.seize_all();
-        }
+    pub(super) fn guard(&mut self, caller: u32) {
+        self.reasons.guard();
+        // The forks of a thread that is traced already are followed from its next stop on. Other threads than the caller
+        // could notice an interruption.
+        ptrace::interrupt(caller);
+        self.seize_all();
     }
 
     /// Ends the guard, and detaches the threads now. Returns false if an observer needs them.
@@ -226,11 +225,13 @@ impl Session {
     }
 
     /// Rounds are frequent while the session has work to finish, and for a thread whose next system call will probably
-    /// be interrupted again. They are rare if only a clock needs the tracer, because that knows when a wait began.
+    /// be interrupted again. They are rare if only a clock needs the tracer, because that knows when most waits began.
     fn next_round(&self) -> Instant {
+        // A session that is leaving needs one more round to be over.
         let has_work = self.quiet_rounds <= u32::from(self.is_leaving()) || self.rest.is_some();
-        match has_work || !self.reasons.observers.is_empty() {
-            true => self.rounds.next(has_work || self.threads.values().any(|thread| thread.is_exposed)),
+        let is_urgent = has_work || self.threads.values().any(|thread| thread.is_exposed);
+        match is_urgent || !self.reasons.observers.is_empty() {
+            true => self.rounds.next(is_urgent),
             false => self.rounds.latest(),
         }
     }
