@@ -83,7 +83,7 @@ async fn start(options: StartOptions, side: &str) -> peer::Result<Peer> {
 async fn idle_share(peer: Peer) -> peer::Result<f64> {
     let own = || Duration::try_from(rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime)).unwrap();
     let used = || processor_time(peer.os_pid().unwrap()) + own();
-    tokio::time::sleep(IDLE / 10).await; // The start does not count.
+    tokio::time::sleep_until((Instant::now() + IDLE / 10).into()).await; // The start does not count.
     let before = used();
     tokio::time::sleep_until((Instant::now() + IDLE).into()).await;
     let share = used().saturating_sub(before).div_duration_f64(IDLE);

@@ -1,4 +1,5 @@
 //! `skip` and `run_for` on Rust nodes.
+#![allow(clippy::disallowed_methods, reason = "the sleeps belong to the programs under test")]
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -11,7 +12,7 @@ use peer::Clocks;
 use peer::prelude::*;
 use support::{says, until};
 
-use crate::subject::{HOUR, MINUTE, ask, hours_ahead, in_c};
+use crate::subject::{HOUR, MINUTE, answer, ask, hours_ahead, in_c, start};
 
 const KINDS: u32 = 7;
 static FIRED: AtomicU32 = AtomicU32::new(0);
@@ -181,5 +182,14 @@ async fn a_run_waits_for_a_disk_and_for_a_server_without_a_clock(nodes: Nodes) -
     nodes[0].disk().delay_syncs(40 * latency).await?;
     nodes[0].clock().run_for(3 * HOUR + 10 * MINUTE).await?;
     assert_eq!(nodes[0].call(fired, ()).await?, 3);
+    Ok(())
+}
+
+#[peer_test(strict, timetrap = "3m")]
+async fn a_run_follows_timers_from_process_to_process() -> peer::Result {
+    let script = "n=0; while [ $n -lt 100 ]; do (sleep 3600; :); n=$((n + 1)); done; echo = $n; read _";
+    let shell = start(StartOptions::new().program(("sh", ["-c", script]))).await;
+    shell.clock().run_for(101 * HOUR).await?;
+    assert_eq!(answer(&shell).await, [100]);
     Ok(())
 }

@@ -47,8 +47,7 @@ impl Exec {
             let path = self.caller.read_text(args[usize::from(call == Some(libc::SYS_execveat))]);
             let program = if path.is_empty() { "a program".to_owned() } else { format!("{path:?}") };
             let process = format!("{program}, which `{}` (pid {pid}) executed,", processes::name(pid));
-            let is_traced = Proc::Id(pid).status().is_ok_and(|status| status.number("TracerPid") > Some(0));
-            let remedy = if is_traced { "run it without that tracer" } else { escapes::PERMIT };
+            let remedy = if processes::is_traced(pid) { "run it without that tracer" } else { escapes::PERMIT };
             let why = format!("`peer` must trace it for a moment, but {error}; {remedy}");
             (self.errand.all.observer)(Event::Missed { process, why });
         } else if let Start::Awaited(first) =

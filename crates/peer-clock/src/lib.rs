@@ -42,6 +42,8 @@ mod pace;
 #[cfg(clocks)]
 mod readers;
 #[cfg(clocks)]
+mod rest;
+#[cfg(clocks)]
 mod service;
 #[cfg(clocks)]
 mod skip;

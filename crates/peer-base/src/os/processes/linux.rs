@@ -133,7 +133,11 @@ pub fn start_time(pid: u32) -> SystemTime {
 
 /// Whether a debugger is attached to this process.
 pub fn is_debugged() -> bool {
-    Proc::Own.status().is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
+    is_traced(std::process::id())
+}
+
+pub fn is_traced(pid: u32) -> bool {
+    Proc::of(pid).status().is_ok_and(|status| status.number("TracerPid").is_some_and(|pid| pid != 0))
 }
 
 /// Reads the umask of this process from `/proc`. The `umask` system call is avoided, because it also changes the mask
