@@ -2,6 +2,7 @@
 
 use peer::prelude::*;
 use support::installed::installed;
+use support::{command, run};
 
 use crate::subject::{answer, ask, compiled, in_c, source, start};
 
@@ -65,6 +66,9 @@ async fn a_storm_of_signals_fails_no_call_of_a_fork() -> peer::Result {
 /// LeakSanitizer traces its own process at the exit.
 #[peer_test(strict)]
 async fn a_sanitizer_can_trace_a_process_with_a_signal_handler() -> peer::Result {
+    if !run(command("cc").arg("-print-file-name=liblsan.so")).stdout.starts_with('/') {
+        skip("LeakSanitizer is not installed; apt-get install gcc");
+    }
     let text = "#include <signal.h>\n#include <stdlib.h>\n\
         int main(void) { return sigaction(SIGTERM, &(struct sigaction){.sa_handler = exit}, NULL); }";
     let program = compiled("checked.c", text, &["-fsanitize=leak"]);

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use axum::routing::get;
+use tokio::time::Instant;
 
 static IS_LOGGED_IN: AtomicBool = AtomicBool::new(false);
 
 async fn login() {
     IS_LOGGED_IN.store(true, SeqCst);
     tokio::spawn(async {
-        tokio::time::sleep(Duration::from_secs(3600)).await;
+        tokio::time::sleep_until(Instant::now() + Duration::from_secs(3600)).await;
         IS_LOGGED_IN.store(false, SeqCst);
     });
 }
