@@ -155,15 +155,15 @@ async fn no_clock_moves_unless_all_can(nodes: Nodes) -> peer::Result {
     Ok(())
 }
 
-/// Each hour, syncs a file and asks a server.
+/// Each hour, asks a server and syncs a file.
 #[remote]
 fn work_hourly(server: SocketAddr) {
     let (mut file, mut stream) = (std::fs::File::create("log").unwrap(), TcpStream::connect(server).unwrap());
     thread::spawn(move || -> std::io::Result<()> {
         loop {
             thread::sleep(HOUR);
-            file.write_all(b"1").and_then(|()| file.sync_all())?;
             stream.write_all(b"?").and_then(|()| stream.read_exact(&mut [0]))?;
+            file.write_all(b"1").and_then(|()| file.sync_all())?;
             FIRED.fetch_add(1, SeqCst);
         }
     });
