@@ -23,18 +23,19 @@ const SLOWDOWN: i64 = 50;
 /// Freezes the clocks when their nodes rest, or else when `patience` is used up. In that case, the next wait is half as long.
 pub(crate) fn freeze_at_rest<'a>(clocks: &[&'a Shared], patience: &mut i64) -> Vec<Node<'a>> {
     clocks.iter().for_each(|clock| clock.errands.wait());
-    let (begun, mut used_before) = (time::monotonic(), None);
+    let (begun, mut used_before, mut was_unsure) = (time::monotonic(), None, false);
     let mut nodes: Vec<_> = clocks.iter().map(|clock| Node::list(clock)).collect();
     loop {
-        // This look keeps threads from spinning on a frozen clock. It is also a second chance to see a thread that
-        // another one wakes between the reads of their states.
+        // This look keeps threads from spinning on a frozen clock.
         let restless = nodes.iter_mut().map(Node::rests).filter(|rests| !rests).count();
         let (used, waited) = (nodes.iter().map(|node| node.used).sum::<i64>(), time::monotonic() - begun);
         let is_overdue = used - *used_before.get_or_insert(used) > *patience || waited > SLOWDOWN * *patience;
         if restless == 0 || is_overdue {
             clocks.iter().for_each(|clock| clock.readers.pages.freeze());
             let restless = nodes.iter_mut().map(Node::rests).filter(|rests| !rests).count();
-            if restless == 0 || is_overdue {
+            // The rest is certain only if no thread has run during the look, which a fast timer may never allow.
+            let is_certain = nodes.iter().map(|node| node.used).sum::<i64>() == used;
+            if restless == 0 && (is_certain || replace(&mut was_unsure, true)) || is_overdue {
                 *patience = if restless == 0 { PATIENCE } else { (*patience / 2).max(PATIENCE / 100) };
                 nodes.iter().for_each(|node| node.catch_up(*patience));
                 return nodes;

@@ -44,17 +44,17 @@ pub(crate) fn skip(
         let mut timers: Vec<_> = nodes.iter().zip(&files).flat_map(|(node, files)| node.timers(files)).collect();
         let has_timers = !timers.is_empty();
         if goes_on.is_some() {
-            // The next timer of a thread that runs is not known. One may also have woken while the timers were listed.
-            if patience < PATIENCE
-                || pace.step(&timers) > pace.grain && !nodes.iter().all(Node::has_rested_since_last_look)
-            {
-                timers.push(IMMINENT);
-            }
+            // The next timer of a thread that runs is not known.
+            timers.extend((patience < PATIENCE).then_some(IMMINENT));
             by = by.min(pace.step(&timers));
             if now - last_step < pace.grace(by) && nodes.iter().any(Node::may_await_reply) {
                 thaw();
                 std::thread::park_timeout(STOP_POLL);
                 continue;
+            }
+            // A timer or a reply may have woken a thread meanwhile, so this check comes last.
+            if by > pace.grain && !nodes.iter().all(Node::has_rested_since_last_look) {
+                by = pace.step(&[IMMINENT]);
             }
         }
         for (node, files) in nodes.iter().zip(&files) {
