@@ -99,9 +99,10 @@ impl Formula {
     pub(crate) fn reaches(&self, deadline: i64, now: i64) -> i64 {
         let now = now + self.skipped;
         let [strobed, steady] = [deadline.saturating_sub(self.strobe), deadline].map(|time| {
-            let left = i128::from(time) - i128::from(self.steady(now));
+            // Only at the beginning of the drift does the clock show no fraction of a nanosecond.
+            let left = i128::from(time) - i128::from(self.steady(self.drift_since));
             let wait = (left.max(0) * ONE).unsigned_abs().div_ceil((ONE + i128::from(self.drift)).unsigned_abs());
-            now.saturating_add(wait.try_into().unwrap_or(i64::MAX))
+            self.drift_since.saturating_add(wait.try_into().unwrap_or(i64::MAX)).max(now)
         });
         if self.strobe == 0 || self.is_strobed(strobed) {
             return strobed - self.skipped;
