@@ -82,10 +82,10 @@ pub use inert::*;
 pub use peer_faults::{Endpoints, Link, Net, NetFault, exploration, history, nemesis};
 #[cfg(all(unix, feature = "test"))]
 pub use peer_harness::{Member, Rank, ScenarioResult, claim_output, scenario, skip};
-#[cfg(all(unix, feature = "erlang"))]
-pub use peer_runtime::erlang;
 #[cfg(unix)]
 pub use peer_runtime::node;
+#[cfg(all(unix, feature = "erlang"))]
+pub use peer_runtime::public::erlang;
 #[cfg(unix)]
 pub use peer_runtime::{
     Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec, Failure,

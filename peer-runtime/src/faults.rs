@@ -4,6 +4,8 @@
 //!
 //! `Clock`, `Disk` and `Endpoint` are in this crate, because methods of `Peer` and `StartOptions` name them. Without the
 //! feature, `peer` hides these types, but the methods remain.
+//!
+//! It may use `options`, `verdicts` and `process`.
 
 pub mod clock;
 pub mod device;

@@ -5,18 +5,18 @@
 //! decoder accepted anything, so that the tests can detect a stale corpus. The first bytes of an input choose the
 //! limits and how the remaining bytes are split into reads. This module is not compiled into users' builds.
 
-mod cargo;
-mod console;
-mod hello;
-mod http;
-mod logs;
-mod messages;
-mod payloads;
+pub mod cargo;
+pub mod console;
+pub mod hello;
+pub mod http;
+pub mod logs;
+pub mod messages;
+pub mod payloads;
 #[cfg(test)]
 mod seeds;
 mod stream;
 #[cfg(feature = "erlang")]
-mod terms;
+pub mod terms;
 #[cfg(test)]
 #[path = "../../fuzz/bounded.rs"]
 mod tests;

@@ -13,8 +13,8 @@ use peer_node::diag::error::Error;
 use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
 
 use crate::faults::table as faults;
-use crate::process::{client, host};
-use crate::{os, scope};
+use crate::process::client;
+use crate::{hosts, os, scope};
 
 /// Has one entry if the executable links `peer-harness`.
 #[linkme::distributed_slice]
@@ -39,14 +39,14 @@ impl Extension for Runtime {
         if args.len() == 2 && args[1] == KEEPER {
             peer_keeper::serve(start, faults::prepare_interception);
         }
-        host::serve_if_asked(args);
+        hosts::serve_if_asked(args);
         #[cfg(any(hosts, feature = "erlang"))]
-        crate::process::launch::proxy_shell::serve_if_asked(args);
+        crate::process::proxy_shell::serve_if_asked(args);
         faults::linked().inspect(|faults| faults.before_main(args));
         // Exit handlers run in reverse order of registration. So these two run after all others: first `leave_all`,
         // then `end_keeper`.
         os::at_exit(client::end_keeper);
-        os::at_exit(host::leave_all);
+        os::at_exit(hosts::leave_all);
         PEER_HARNESS.iter().any(|harness| (harness.before_main)())
     }
 

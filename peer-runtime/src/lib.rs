@@ -3,7 +3,7 @@
 //! Use this crate only through the `peer` crate, because this crate's interface changes without notice. Its modules
 //! are public for `peer-harness` and `peer-faults`.
 //!
-//! Each module below imports only the modules that are declared before it.
+//! Each module below is one subject, and imports only the modules that are declared before it.
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod util;
@@ -11,22 +11,40 @@ pub mod util;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod os;
 
-pub mod diag;
-
-pub mod api;
-
-mod protocol;
-
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod resources;
+
+pub mod options;
+
+pub mod output;
+
+pub mod verdicts;
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod process;
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod link;
+
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod hosts;
+
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod faults;
 
-pub mod origin;
+pub mod state;
+
+pub mod calls;
+
+#[cfg_attr(not(feature = "erlang"), path = "erlang/none.rs")]
+mod erlang;
+
+mod readiness;
+
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod snapshot;
+
+pub mod control;
 
 pub mod scope;
 
@@ -38,6 +56,8 @@ pub mod fuzz;
 
 #[doc(hidden)]
 pub mod private;
+
+pub mod public;
 
 /// Functions for code that runs in a node. They turn the process into a node, reach the origin, and stop the node
 /// gracefully.
@@ -56,75 +76,20 @@ pub mod node {
     };
 }
 
-/// Erlang support: represent Erlang terms, start Erlang nodes as peers, and join this process to an Erlang cluster.
-///
-/// Needs the feature `erlang`.
-///
-/// ```
-/// use peer::erlang::{Atom, Term};
-/// let reply: Result<u8, Atom> = Term::new(&(Atom::new("error"), Atom::new("enoent")))?.get()?;
-/// assert_eq!(reply, Err(Atom::new("enoent")));
-/// # Ok::<(), peer::erlang::InvalidTerm>(())
-/// ```
-///
-/// | to | use |
-/// |---|---|
-/// | start an Erlang or Elixir node | [`Erlang`](crate::erlang::Erlang) |
-/// | make the test a node of a cluster | [`node()`](crate::erlang::node()) |
-/// | receive messages, link, monitor, or answer `gen_server:call` | [`Process`](crate::erlang::Process) |
-/// | let Erlang call a Rust function, or start a Rust node from Common Test | `#[remote(erlang = "module")]`; the module [`peer_node::erlang`] has the rules |
-///
-/// # Distribution as the control connection
-///
-/// With `Connection::Distribution`, an Erlang or Rust node joins a cluster that all tests of the process share. The
-/// node ends when its connection to the test ends. The nodes can call each other:
-///
-/// ```no_run
-/// use peer::erlang::Erlang;
-/// use peer::prelude::*;
-///
-/// #[remote(erlang = "ledger")]
-/// fn balance() -> u32 {
-///     42
-/// }
-///
-/// #[peer_test]
-/// async fn erlang_calls_a_rust_node() -> peer::Result {
-///     let ledger = ct_peer!({ connection: Connection::Distribution }).await?;
-///     let shop = ct_peer!({ erlang: Erlang::new(), connection: Connection::Distribution }).await?;
-///     let balance: u32 = shop.eval(format!("erpc:call('{}', ledger, balance, [])", ledger.node())).await?;
-///     assert_eq!(balance, 42);
-///     Ok(())
-/// }
-/// # fn main() {}
-/// ```
-///
-/// - As an argument, the name of a node is an atom: `Atom::new(ledger.node())`.
-/// - A Rust node with another connection is in no cluster, so `erpc` fails with `noconnection`.
-/// - In a Rust node, [`own_node`](crate::erlang::own_node) reaches the other nodes. Your own server needs the feature
-///   `erlang` of `peer-node` for this connection.
-/// - A node that a signal kills can lose its last messages, but not its output.
-/// - An Erlang node that is disconnected on request, or that finds its origin silent, exits with status 0.
-/// - If the peer also has `.cluster(&node)`, a pause as long as the `ticktime` of that node ends the peer with
-///   `Reason::Silent`.
-#[cfg(feature = "erlang")]
-pub mod erlang {
-    pub use peer_node::erlang::*;
-
-    pub use crate::api::options::Erlang;
-    pub use crate::origin::erlang::Eval;
-}
-pub use api::look::Look;
-pub use api::options::Endpoint;
-pub use api::options::{
+pub use calls::call::Call;
+pub use control::boot::Start;
+pub use control::clock::{Clock, Clocks};
+pub use control::disk::Disk;
+pub use control::lifecycle::Stop;
+pub use control::line_wait::{LinePattern, LineWait};
+pub use control::peer::Peer;
+pub use options::Endpoint;
+pub use options::look::Look;
+pub use options::{
     BootNotice, BootNotices, BootNotify, Connection, Crashes, EnvValue, Exec, Host, Input, InvalidHost, PeerDown,
     Ready, Shutdown, Signal, StartOptions, WaitBoot,
 };
-pub use api::warning::Warning;
-pub use diag::state::PeerState;
-pub use origin::clock::{Clock, Clocks};
-pub use origin::disk::Disk;
-pub use origin::{Call, Line, LinePattern, LineWait, Peer, Start, Stop};
+pub use output::line::Line;
 pub use peer_base::util::name::random_name;
 pub use peer_node::{
     Address, Barrier, Error, Failure, Mailbox, Reason, Recipient, RemoteFn, RemotePanic, Result, UNLIMITED, barrier,
@@ -136,3 +101,5 @@ pub use scope::public::{Scope, scope as current_scope};
 pub use scope::run;
 pub use scope::{Entered, Nodes, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link};
 pub use scope::{TestWriter, at_end, test_name, test_options, test_writer};
+pub use state::peer_state::PeerState;
+pub use verdicts::warning::Warning;

@@ -1,11 +1,13 @@
-//! Starts and stops processes. Contains the origin's client of the keeper, command-line construction, and support for
-//! other hosts.
+//! The processes on this machine: their command lines (`launch`), the builds of their programs, and the origin's
+//! `client` of the keeper.
 //!
-//! These parts are modules and not crates. The keeper's client shares its `Process` with the client of other hosts, and
-//! traces the processes that it starts. Other hosts use much of the origin's private state, and cost nothing without
-//! their feature.
+//! It may use `resources`, `options` and `output`. It knows no peer.
 
+pub(crate) mod build;
 pub mod client;
-pub mod host;
 pub mod launch;
+#[cfg(any(hosts, feature = "erlang"))]
+pub(crate) mod proxy_shell;
+pub(crate) mod release;
 pub mod run;
+pub(crate) mod spawn_problem;

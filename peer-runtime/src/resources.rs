@@ -1,4 +1,6 @@
-//! The directories, ports and segments that a scope owns on this machine.
+//! The directories, ports, slots and segments that a scope owns on this machine.
+//!
+//! It uses only `util` and `os`.
 
 mod annex;
 mod disposable;

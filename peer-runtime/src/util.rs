@@ -3,4 +3,3 @@
 pub(crate) mod bounded_log;
 pub mod cargo;
 pub mod files;
-pub(crate) mod lines;

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
 use support::outcomes::{ANY, faults_in, lines_like};
 use support::{Folder, driven, run, says};

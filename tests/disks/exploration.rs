@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt, OpenOptionsExt};
 
 use peer::exploration::{Acks, Coverage, CrashState, Exploration};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::outcomes::{ANY, lines_like};
 use support::{DEADLINE, driven, run, says, wording};
 

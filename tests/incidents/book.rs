@@ -69,7 +69,7 @@ fn names(file: &str, start: &str, end: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_book_and_the_attribute_know_every_kind_of_warning() {
-    let kinds = names("peer-runtime/src/api/warning.rs", "pub enum Warning {", "}");
+    let kinds = names("peer-runtime/src/verdicts/warning.rs", "pub enum Warning {", "}");
     assert_eq!(names("peer-macros/src/argument_values.rs", "const WARNINGS: [&str; ", ";"), kinds);
     let page = page();
     let cells = page.lines().filter_map(|row| row.strip_suffix("` |")?.rsplit_once(" | `"));

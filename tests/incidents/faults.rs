@@ -6,7 +6,7 @@ use std::future::{pending, ready};
 use peer::history::{History, Lists, Registers, Step, Verdict};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::outcomes::is_crash_under_nemesis;
 use support::{DEADLINE, SHORT, driven, run, says, wording};
 

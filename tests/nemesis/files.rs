@@ -6,7 +6,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
 use support::outcomes::{faults_in, is_crash_under_nemesis};
 use support::{Folder, driven, run, says, sum};

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::outcomes::{ANY, is_stall, lines_like};
 use support::{SHORT, driven, run, says, sum};
 use tokio::sync::Notify;

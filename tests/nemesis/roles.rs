@@ -5,7 +5,7 @@ use std::future::{pending, ready};
 
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::dumps::{bundles, dumping, text};
 use support::{Folder, driven, run, says, variable};
 

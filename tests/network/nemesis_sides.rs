@@ -5,7 +5,7 @@ use std::future::pending;
 use peer::Net;
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use support::outcomes::{ANY, lines_like};
 use support::{driven, run};
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 use serde_json::Value;
 use support::dumps::{bundles, dumping, text};
 use support::installed::installed;

@@ -5,11 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::modules::{Written, module_of, paths};
 use crate::source::{Violations, libraries, rust_in};
 
-/// The crates whose modules are in [`LAYERS`]. Each other crate is one layer.
-const LAYERED: [&str; 3] = ["crates/peer-base/src/", "peer-node/src/", "peer-runtime/src/"];
+/// The modules of a crate, in order. A module imports only those of earlier rows.
+type Order = &'static [&'static [&'static str]];
 
-/// A module imports only modules of earlier rows.
-const LAYERS: &[&[&str]] = &[
+/// The crates whose modules are ordered. In the others, only cycles are refused.
+const ORDERED: [(&str, Order); 3] =
+    [("crates/peer-base/src/", LAYERS), ("peer-node/src/", LAYERS), ("peer-runtime/src/", SUBJECTS)];
+
+const LAYERS: Order = &[
     &["util"],
     &["os"],
     &["term"],
@@ -17,12 +20,24 @@ const LAYERS: &[&[&str]] = &[
     &["distribution"],
     &["api"],
     &["protocol"],
-    &["resources"],
-    &["process"],
-    &["faults"],
-    &["node", "origin"],
-    &["scope"],
+    &["node"],
     &["hook", "private", "fuzz"],
+];
+
+const SUBJECTS: Order = &[
+    &["util"],
+    &["os"],
+    &["resources", "options"],
+    &["output"],
+    &["verdicts", "process", "link"],
+    &["hosts", "faults"],
+    &["state"],
+    &["calls"],
+    &["erlang", "readiness"],
+    &["snapshot"],
+    &["control"],
+    &["scope"],
+    &["hook", "private", "public", "fuzz"],
 ];
 
 /// A source location where one module names another.
@@ -35,12 +50,13 @@ struct Import {
 
 pub(crate) fn upward() -> Violations {
     let mut violations = Violations::default();
-    for Import { from, to, file, line } in LAYERED.into_iter().flat_map(imports) {
+    let all = ORDERED.into_iter().flat_map(|(folder, order)| imports(folder).into_iter().map(move |it| (it, order)));
+    for (Import { from, to, file, line }, order) in all {
         let [from, to] = [&from, &to].map(|module| module.split("::").next().unwrap_or_default());
-        let remedy = match [from, to].map(|module| LAYERS.iter().position(|row| row.contains(&module))) {
+        let remedy = match [from, to].map(|module| order.iter().position(|row| row.contains(&module))) {
             [Some(upper), Some(lower)] if lower < upper || from == to => continue,
-            [Some(_), Some(_)] => "move what it needs into a lower layer",
-            _ => "name the module that defines the item, and give each module a layer in tests/tidy/imports.rs",
+            [Some(_), Some(_)] => "move what it needs into an earlier module",
+            _ => "name the module that defines the item, and give each module a row in tests/tidy/imports.rs",
         };
         violations.add(&file, line, format_args!("`{from}` imports `crate::{to}`"), remedy);
     }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use peer::history::{History, Registers};
 use peer::nemesis::{Fault, Nemesis};
 use peer::prelude::*;
-use peer_runtime::diag::caveat::{Doubt, Escalation};
+use peer_runtime::verdicts::caveat::{Doubt, Escalation};
 use support::outcomes::{ANY, lines_like};
 use support::{driven, run, until};
 

@@ -1,15 +1,14 @@
 //! Places that the matrix lacks: a `Drop`, hooks, groups, and the indirect ways into a history.
 
 use std::future::{pending, ready};
+use std::path::Path;
 
 use peer::history::{History, RegisterInput, Registers};
 use peer::nemesis::Nemesis;
-use peer_runtime::diag::caveat::Doubt;
-use serde_json::Value;
-use std::path::Path;
-use support::outcomes::{ANY, failed_result, failed_summary, lines_like};
-
 use peer::prelude::*;
+use peer_runtime::verdicts::caveat::Doubt;
+use serde_json::Value;
+use support::outcomes::{ANY, failed_result, failed_summary, lines_like};
 use support::{DEADLINE, Ran, driven, run, says, sum};
 
 use crate::subject::{Death, Kind, Subject, hang};

@@ -13,11 +13,11 @@ use peer_base::util::threads;
 use peer_clock::{Clock, FirstExec, Injected};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
-use peer_runtime::api::owner::{Owner, PeerEvent};
-use peer_runtime::diag::caveat::{Caveat, Doubt};
-use peer_runtime::diag::fault_band::FaultBand;
 use peer_runtime::faults::clock::{Passage, WallClock};
 use peer_runtime::faults::device::Answer;
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::fault_band::FaultBand;
+use peer_runtime::verdicts::owner::{Owner, PeerEvent};
 use peer_seccomp::Service;
 use tokio::sync::oneshot;
 

@@ -11,10 +11,10 @@ use std::sync::atomic::AtomicBool;
 use peer_base::diag::node_id::NodeId;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::disk::loss::PowerLoss;
-use peer_runtime::api::options::StartOptions;
-use peer_runtime::api::owner::Owner;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::faults::device::{Answer, Change, Device};
-use peer_runtime::origin::Peer;
+use peer_runtime::options::StartOptions;
+use peer_runtime::verdicts::owner::Owner;
 use peer_seccomp::Service;
 
 use self::reporter::Reporter;

@@ -2,9 +2,9 @@
 
 use peer_base::util::io_thread::{self, Pending};
 use peer_node::diag::error::Error;
-use peer_runtime::diag::caveat::Doubt;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::verdicts::caveat::Doubt;
 
 use super::clock::NodeClock;
 use super::network::Net;

@@ -10,13 +10,13 @@ use peer_harness::private::{FromInputs, Inputs, Requirement};
 use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
 use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;
-use peer_runtime::api::options::{Endpoint, StartOptions};
-use peer_runtime::api::owner::Owner;
 use peer_runtime::faults::clock::WallClock;
 use peer_runtime::faults::device::{Answer, Device};
 use peer_runtime::faults::session::{OnLost, Session};
 use peer_runtime::faults::table::{Attached, Faults, PEER_FAULTS};
+use peer_runtime::options::{Endpoint, StartOptions};
 use peer_runtime::process::client::SpawnRequest;
+use peer_runtime::verdicts::owner::Owner;
 use tokio::net::TcpStream;
 
 use super::clock::NodeClock;

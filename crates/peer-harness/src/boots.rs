@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use peer_node::diag::error::Error;
-use peer_runtime::origin::{Peer, Start};
+use peer_runtime::control::boot::Start;
+use peer_runtime::control::peer::Peer;
 
 pub(crate) enum Boot {
     Pending(Start),

@@ -5,21 +5,22 @@ use std::process::ExitCode;
 use libtest_mimic::Conclusion;
 use peer_node::diag::failure;
 use peer_node::diag::panic::{self, PanicOutput};
-use peer_runtime::process::launch;
+use peer_runtime::hosts::placement;
 use peer_runtime::resources::slots;
 use peer_runtime::scope;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use self::args::Arguments;
-use super::ending::FAILED;
+use super::ending::{self, FAILED};
 use super::event::{Note, Summary, events};
 use super::plan::{self, Branch};
 use super::report::{self, ReportSettings};
 use super::run::{self, Cancel, Options};
 use super::settings::{self, Settings};
-use super::{declare, ending, quit, runner};
+use super::{declare, quit, runner};
+
+use self::args::Arguments;
 
 mod args;
 mod hints;
@@ -74,7 +75,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     }
     let Settings { jobs, threads, seed, factor, campaign } = settings;
     let options = Options {
-        slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, launch::machines())),
+        slots: threads.unwrap_or(u32::MAX).min(slots::keep_to(jobs, placement::machines())),
         live,
         keeps_output: false,
         ignored: arguments.runs_ignored(),

@@ -2,7 +2,7 @@
 
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
-use peer_runtime::api::options::StartOptions;
+use peer_runtime::options::StartOptions;
 use peer_runtime::scope::{self, Nodes};
 
 use crate::boots::{self, Boot, FirstError};

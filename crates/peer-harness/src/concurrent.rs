@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
-use peer_runtime::api::loan::Lifetime;
+use peer_runtime::options::loan::Lifetime;
 use peer_runtime::scope::Scope;
 use tokio::sync::watch;
 

@@ -10,12 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_report::problem::Problem;
-use peer_runtime::api::options::Crashes;
-use peer_runtime::api::warning::Policy;
-use peer_runtime::process::{client, host};
-use peer_runtime::scope::{Occasion, Scope};
+use peer_runtime::options::Crashes;
+use peer_runtime::process::client;
+use peer_runtime::scope::{self, Occasion, Scope};
 use peer_runtime::util::cargo;
-use peer_runtime::{os, scope};
+use peer_runtime::verdicts::warning::Policy;
+use peer_runtime::{hosts, os};
 
 use super::event::{EventSink, Note};
 use super::outcome::{Consequences, Ended};
@@ -122,7 +122,7 @@ extern "C" fn on_exit(passed: c_int, _: *mut c_void) {
     let status = if must_fail && status & 0xff == 0 { FAILED.into() } else { status };
     if is_early || status != passed {
         // This skips the remaining exit handlers, among them these two.
-        host::leave_all();
+        hosts::leave_all();
         client::end_keeper();
         os::exit_now(status)
     }

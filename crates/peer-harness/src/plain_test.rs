@@ -23,23 +23,25 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Once};
 use std::time::SystemTime;
 
-pub(crate) use lineage::follow_threads;
 use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, Record};
 use peer_report::problem::{PanicProblem, Problem};
-use peer_runtime::api::loan::Loan;
+use peer_runtime::options::loan::Loan;
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, Threads};
 
-use self::lineage::{Founder, Owner, Relation};
-use self::running::PlainTest;
 use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};
 use super::event::Note;
 use super::run::shared::uses;
 use super::selection::Selection;
 use super::{ending, outcome, report, runner};
+
+pub(crate) use lineage::follow_threads;
+
+use self::lineage::{Founder, Owner, Relation};
+use self::running::PlainTest;
 
 pub(crate) const THREADS: Threads = Threads { existing, created, loan, flush };
 

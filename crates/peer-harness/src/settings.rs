@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
-use peer_runtime::process::launch;
+use peer_runtime::hosts::placement;
 use peer_runtime::resources::slots;
 
 /// Settings from the command line, or else from the environment.
@@ -41,7 +41,7 @@ impl Settings {
                 .filter(|limit| *limit != Duration::MAX),
         };
         problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
-        problems.extend(launch::problem().map(|problem| format!("{}: {problem}", launch::PLACEMENT)));
+        problems.extend(placement::problem().map(|problem| format!("{}: {problem}", placement::PLACEMENT)));
         if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
     }
 }

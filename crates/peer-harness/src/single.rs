@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use peer_report::report::Report;
 use peer_report::verdict::TestVerdict;
-use peer_runtime::process::launch;
+use peer_runtime::hosts::placement;
 use peer_runtime::resources::slots;
 
 use super::event::{Event, EventSink, events};
@@ -26,7 +26,7 @@ pub(crate) fn run(
     // environment.
     let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
     let settings = settings.or_environment().map_err(|problems| problems.join("\npeer: "))?;
-    slots::keep_to(settings.jobs, launch::machines());
+    slots::keep_to(settings.jobs, placement::machines());
     let options = Options {
         slots: u32::MAX,
         live: reporter.is_live(),

@@ -5,8 +5,8 @@ use std::panic::resume_unwind;
 use peer_base::util::truncate;
 use peer_node::diag::error::Error;
 use peer_node::diag::panic::Skip;
-use peer_runtime::api::options::StartOptions;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::options::StartOptions;
 use peer_runtime::scope;
 
 use super::everywhere;

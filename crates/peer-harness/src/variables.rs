@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use peer_base::util::variables::{self, KNOWN, Need};
 use peer_base::util::{name, setting};
+use peer_runtime::hosts;
 use peer_runtime::os::{self, processes};
-use peer_runtime::process::host;
 use peer_runtime::util::cargo;
 
 use crate::event::Note;
@@ -79,7 +79,7 @@ fn has_feature(feature: &str) -> bool {
     let features = [
         ("faults", !PEER_TRIALS.is_empty()),
         ("harness", cfg!(feature = "harness")),
-        ("hosts", host::IS_ENABLED),
+        ("hosts", hosts::IS_ENABLED),
         ("servers", declare::SHARED.iter().any(|function| function.module.starts_with("peer::servers"))),
     ];
     features.contains(&(feature, true))

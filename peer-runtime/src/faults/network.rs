@@ -8,7 +8,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::session::{NetworkReport, OnLost, Session};
 use super::table::start_network;
-use crate::api::options::{Connection, Endpoint, Exec, Launcher, StartOptions};
+use crate::options::{Connection, Endpoint, Exec, Launcher, StartOptions};
 
 const OUTSIDE: &str = "add the option `network: None` to start this peer outside the network";
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use peer_node::diag::error::Error;
 
 use super::device::Answer;
-use crate::api::options::Endpoint;
-use crate::diag::caveat::Doubt;
+use crate::options::Endpoint;
+use crate::verdicts::caveat::Doubt;
 
 /// Receives the reason if the switch of a network exits unexpectedly.
 pub type OnLost = Box<dyn FnOnce(String) + Send>;

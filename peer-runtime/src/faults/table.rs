@@ -14,9 +14,9 @@ use tokio::net::TcpStream;
 use super::clock::WallClock;
 use super::device::{Answer, Device};
 use super::session::{OnLost, Session};
-use crate::api::options::{Endpoint, StartOptions, date};
-use crate::api::owner::Owner;
+use crate::options::{Endpoint, StartOptions, date};
 use crate::process::client::SpawnRequest;
+use crate::verdicts::owner::Owner;
 
 /// Has one entry if the executable links `peer-faults`.
 #[linkme::distributed_slice]

@@ -4,9 +4,9 @@ use peer_base::diag::backtrace::users_location;
 use peer_node::diag::panic::Listed;
 
 use super::stream::{Cuts, checked};
-use crate::diag::foreign::crashes::{Found, Reader};
-use crate::origin::last_output::Tail;
-use crate::scope::console::Console;
+use crate::output::crashes::{Found, Reader};
+use crate::output::tail::Tail;
+use crate::output::transcript::Console;
 
 /// The maximum frame length, chosen to fit the frames that a test would send.
 const LIMIT: usize = 100_000;

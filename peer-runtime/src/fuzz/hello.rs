@@ -4,7 +4,7 @@ use peer_node::protocol::wire::MAGIC;
 use peer_node::protocol::wire::frame::ROOM;
 
 use super::stream::Cuts;
-use crate::protocol::link::handshake::{Handshake, Progress, read_hello};
+use crate::link::handshake::{Handshake, Progress, read_hello};
 
 /// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";

@@ -1,7 +1,7 @@
 //! Fuzzes the response parser and the URL parser of `Ready::Http`.
 
-use crate::api::options::Url;
-use crate::protocol::wire::http::{LIMIT, NoStatus, status};
+use crate::options::Url;
+use crate::readiness::response::{LIMIT, NoStatus, status};
 
 /// Checks two properties. Once a response has yielded a status or an error, further bytes never change that result. A
 /// URL is either rejected or yields one well-formed request.

@@ -2,10 +2,9 @@
 
 use peer_base::diag::reason::Reason;
 use peer_report::foreign::log_lines::{Level, Logged, begins_record, pattern, structured, without_time};
-use peer_report::foreign::{backtraces, log_groups};
-use peer_report::foreign::{timestamps, titles};
+use peer_report::foreign::{backtraces, log_groups, timestamps, titles};
 
-use crate::diag::foreign::last_words::LastWords;
+use crate::output::last_words::LastWords;
 
 /// Checks that the message of an error or a warning is never empty, and that appending a number does not change its
 /// pattern. Also checks that grouping loses no line, and that cutting a backtrace adds none.

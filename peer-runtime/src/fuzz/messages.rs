@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use peer_node::api::codec::Encoding;
 use peer_node::protocol::wire::message::{self, ToOrigin, ToPeer};
 
-use crate::protocol::wire::first_edition;
+use crate::link::first_edition;
 
 /// Checks the decoder of one message type. This is a macro because messages borrow from buffers with different
 /// lifetimes.

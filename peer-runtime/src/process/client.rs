@@ -6,6 +6,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use peer_base::util::timeouts::{Deadline, keeper_answer};
+use peer_inspect::Tracing;
 use peer_keeper::wire::Spawn;
 use tokio::sync::Semaphore;
 
@@ -15,7 +16,7 @@ mod keeper;
 mod keeper_socket;
 mod memory;
 #[cfg(any(hosts, feature = "erlang"))]
-mod replace;
+pub(crate) mod replace;
 mod request;
 mod sbin;
 mod tracing;
@@ -26,7 +27,6 @@ pub(crate) use handle::ProcessKeeper;
 use keeper::Keeper;
 pub use keeper::{end_keeper, end_with_runner, interrupted, run_by, runner};
 pub(crate) use keeper::{leader_of_run, remove_at_exit};
-use peer_inspect::Tracing;
 #[cfg(any(hosts, feature = "erlang"))]
 pub(crate) use replace::replace;
 pub use request::{Output, SpawnRequest, Stdin};

@@ -4,29 +4,17 @@
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
 
-#[cfg_attr(not(feature = "erlang"), path = "launch/erlang/none.rs")]
-pub(crate) mod erlang;
-#[cfg(hosts)]
-mod host;
-mod placement;
-mod program;
-#[cfg(any(hosts, feature = "erlang"))]
-pub(crate) mod proxy_shell;
-
-#[cfg(hosts)]
-pub(crate) use host::{Executable, NEEDS, NOT_REMOVED, connector, sets_directory, sets_variable};
 use peer_base::util::name;
 use peer_node::diag::error::Error;
 use peer_node::protocol::wire::{MAIN, SELF};
-#[cfg(hosts)]
-pub(crate) use placement::is_placed;
-pub use placement::{PLACEMENT, machines, problem};
-pub(crate) use placement::{may_be_placed, place};
-use program::program_of;
 
-use crate::api::options::{Connection, Exec, Input, StartOptions};
+use crate::options::{Connection, Exec, Input, StartOptions};
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest, Stdin};
+
+pub(crate) mod program;
+
+use program::program_of;
 
 /// The name of the command-line flag that makes a process a node. An executable that does not know the flag prints this
 /// name in its error message.
@@ -37,9 +25,6 @@ pub(crate) const RELEASES: &str = "peer-releases";
 
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
 pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
-    if let Some(erlang) = &options.erlang {
-        return erlang::request(erlang, options);
-    }
     let (program, arg0, leading, marker) = match (&options.exec, &options.program) {
         (None, None) => {
             (processes::own_executable().to_owned(), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF))

@@ -16,7 +16,8 @@ use peer_node::diag::error::Break;
 use peer_report::cause::evidence::MissedBarrier;
 
 use super::peers::Peers;
-use crate::origin::{Incarnation, Snapshot};
+use crate::snapshot::Snapshot;
+use crate::state::incarnation::Incarnation;
 
 mod table;
 mod timeout_report;
@@ -52,13 +53,13 @@ enum Participants {
 }
 
 /// The scope of a thread that arrives at another scope's barrier, such as a test at a barrier of its group.
-pub(super) struct Caller {
-    pub(super) label: String,
+pub(crate) struct Caller {
+    pub(crate) label: String,
     pub(super) scope: u64,
 }
 
 impl Barriers {
-    pub(super) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
+    pub(crate) fn new(scope: u64, is_test: bool, peers: Arc<Peers>) -> Arc<Self> {
         let participants = Mutex::new(Participants::NodesAndOrigin);
         let barriers =
             Arc::new(Self { scope, is_test, peers, table: Mutex::default(), participants, missed: Mutex::default() });

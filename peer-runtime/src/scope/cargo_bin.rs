@@ -18,9 +18,9 @@ use peer_node::diag::error::{Error, ErrorKind};
 use rustix::fs::{FlockOperation, flock};
 
 use super::time_off::BUILDS;
-use crate::api::options::Exec;
-use crate::origin::build;
+use crate::options::Exec;
 use crate::os::processes::{self, Seen};
+use crate::process::build;
 use crate::process::client::{Output, SpawnRequest, Stdin};
 use crate::process::run::{Run, is_runner};
 use crate::util::cargo::{self, BinBuild, Invocation};

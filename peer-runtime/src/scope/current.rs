@@ -2,8 +2,7 @@
 
 use std::cell::RefCell;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use peer_node::api::barrier::BarrierGate;
 use peer_node::api::mailbox::Mailboxes;
@@ -11,11 +10,11 @@ use peer_node::diag::error::Error;
 use peer_node::node;
 
 use super::handle::Scope;
-use crate::api::loan::Loan;
-use crate::api::options::StartOptions;
-use crate::api::owner::{PeerEvent, PeerEvents};
-use crate::api::warning::{Policy, Warning};
-use crate::origin::Start;
+use crate::control::boot::Start;
+use crate::options::StartOptions;
+use crate::options::loan::Loan;
+use crate::verdicts::owner::{PeerEvent, PeerEvents};
+use crate::verdicts::warning::{Policy, Warning};
 
 thread_local! {
     static CURRENT: RefCell<Option<Scope>> = const { RefCell::new(None) };
@@ -326,7 +325,7 @@ pub fn test_name() -> String {
 
 /// Returns the scope of the test that the calling thread belongs to, if any. Also returns `None` once the thread-local
 /// storage has been destroyed.
-pub(super) fn test() -> Option<Scope> {
+pub(crate) fn test() -> Option<Scope> {
     existing().filter(Scope::is_test)
 }
 

@@ -11,16 +11,19 @@ use peer_node::api::barrier::{Arrival, BarrierGate, Who};
 use peer_node::diag::error::{Error, Operation};
 
 use super::barriers::Caller;
-use super::current;
+use super::end::{in_node, program};
 use super::handle::Scope;
-use super::{in_node, program, route};
-use crate::api::incident::Incident;
-use crate::api::incidents::Incidents;
-use crate::api::observation::{self, Observation};
-use crate::api::options::StartOptions;
-use crate::api::owner::{Owner, PeerEvent, PeerEvents};
-use crate::origin::{Adopter, Handle, Incarnation, Peer, ScopedNames};
+use super::{current, route};
+use crate::control::peer::Peer;
+use crate::options::StartOptions;
 use crate::os::functions::{callers, name_contains};
+use crate::state::handle::{Adopter, Handle};
+use crate::state::incarnation::Incarnation;
+use crate::state::scoped_names::ScopedNames;
+use crate::verdicts::incident::Incident;
+use crate::verdicts::incidents::Incidents;
+use crate::verdicts::observation::{self, Observation};
+use crate::verdicts::owner::{Owner, PeerEvent, PeerEvents};
 
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {
@@ -144,7 +147,7 @@ impl Adopter for Scope {
         // The drops before a start were no teardown.
         self.0.teardown.take(Instant::now());
         if !linked || !self.is_test() {
-            super::survivors::register(self);
+            super::end::survivors::register(self);
         }
         Ok(())
     }

@@ -12,9 +12,9 @@ use peer_report::foreign::client_errors;
 
 use super::current;
 use super::lane::Attempts;
-use crate::api::answer::{Answer, answer};
-use crate::api::look::Look;
-use crate::diag::caveat::Doubt;
+use crate::options::answer::{Answer, answer};
+use crate::options::look::Look;
+use crate::verdicts::caveat::Doubt;
 
 /// The pause after the first attempt, and the longest pause between two attempts.
 const FIRST_INTERVAL: Duration = Duration::from_millis(1);

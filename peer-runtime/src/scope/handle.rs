@@ -9,28 +9,28 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_node::node;
 
 use super::barriers::Barriers;
-use super::cleanups::Cleanups;
-use super::console::Console;
-use super::console::Show;
+use super::end::cleanups::Cleanups;
+use super::end::{program, stop_order};
 use super::lane::Lane;
 use super::peers::Peers;
 use super::time_off::TimeOff;
-use super::{program, stop_order};
-use crate::api::incidents::Incidents;
-use crate::api::loan::Loans;
-use crate::api::observation::Consumers;
-use crate::api::options::StartOptions;
-use crate::api::teardown::Teardown;
-use crate::api::warning::Policy;
+use crate::control::boot::{self, Start};
 use crate::faults::network::ScopeNetwork;
 use crate::faults::session::OnLost;
-use crate::origin::{self, ScopedNames, Start};
+use crate::options::StartOptions;
+use crate::options::loan::Loans;
+use crate::output::transcript::{Console, Show};
 use crate::process::client::leader_of_run;
 use crate::resources::Resources;
+use crate::state::scoped_names::ScopedNames;
+use crate::verdicts::incidents::Incidents;
+use crate::verdicts::observation::Consumers;
+use crate::verdicts::teardown::Teardown;
+use crate::verdicts::warning::Policy;
 
-pub(super) mod ending;
 mod explorations;
 mod records;
+pub(crate) mod stop;
 
 pub use explorations::Replayable;
 pub use records::Attachment;
@@ -40,9 +40,9 @@ pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
 
 /// Owns the resources of a test or of the whole process. Users see it through [`crate::Scope`].
 #[derive(Clone)]
-pub struct Scope(pub(super) Arc<ScopeState>);
+pub struct Scope(pub(crate) Arc<ScopeState>);
 
-pub(super) struct ScopeState {
+pub(crate) struct ScopeState {
     name: String,
     pub(super) peers: Arc<Peers>,
     pub(super) names: ScopedNames,
@@ -72,7 +72,7 @@ pub(super) struct ScopeState {
 }
 
 impl Scope {
-    pub(super) fn of_program() -> Self {
+    pub(crate) fn of_program() -> Self {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
         let (console, resources) = (Console::of_program(), Resources::new(None, leader_of_run));
@@ -152,7 +152,7 @@ impl Scope {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
-        let (start, peers) = (origin::start(options, Arc::new(self.clone()), linked), Arc::clone(&self.0.peers));
+        let (start, peers) = (boot::start(options, Arc::new(self.clone()), linked), Arc::clone(&self.0.peers));
         stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
     }
 

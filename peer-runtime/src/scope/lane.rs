@@ -57,7 +57,7 @@ impl Default for Output {
 
 impl Lane {
     /// Records output that the test printed.
-    pub(super) fn printed(&self, bytes: &[u8]) {
+    pub(crate) fn printed(&self, bytes: &[u8]) {
         let mut output = self.output.lock();
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
             let (at, mut line) = output.partial.take().unwrap_or_else(|| (Instant::now(), Vec::new()));

@@ -8,10 +8,10 @@ use peer_node::diag::error::Error;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::conclusion::Occasion;
+use super::end::conclusion::Occasion;
 use super::handle::Scope;
-use crate::origin::Adopter;
 use crate::resources;
+use crate::state::handle::Adopter;
 
 /// The scope ends when this value is dropped, and at the latest with its parent.
 pub struct Nested {

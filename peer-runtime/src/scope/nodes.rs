@@ -13,8 +13,9 @@ use peer_node::protocol::registry::RemoteFn;
 
 use super::current::{self, start_link};
 use super::handle::Scope;
-use crate::api::options::StartOptions;
-use crate::origin::{Peer, Start};
+use crate::control::boot::Start;
+use crate::control::peer::Peer;
+use crate::options::StartOptions;
 
 /// The nodes of a test: booted, linked, and named after the test.
 ///

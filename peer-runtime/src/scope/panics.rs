@@ -6,8 +6,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::truncate;
-use peer_node::diag::panic::Record;
-use peer_node::diag::panic::{Frames, RemotePanic};
+use peer_node::diag::panic::{Frames, Record, RemotePanic};
 use peer_report::facts::line::{Line, LineKind};
 
 use crate::util::bounded_log::BoundedLog;
@@ -46,7 +45,7 @@ struct PanicLog {
 }
 
 impl Panics {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let state = PanicLog { count: 0, kept: BoundedLog::new(KEPT), is_closed: false, skip: None, remote: None };
         Self { since: Instant::now(), state: Mutex::new(state) }
     }

@@ -7,15 +7,17 @@ use peer_base::util::{io_thread, sort};
 use peer_node::diag::error::Error;
 use tokio::sync::watch;
 
-use super::stop_order::Span;
-use crate::api::loan::Loan;
-use crate::origin::{Incarnation, Peer, Snapshot};
-use crate::process::host::HostLease;
+use super::end::stop_order::Span;
+use crate::control::peer::Peer;
+use crate::hosts::HostLease;
+use crate::options::loan::Loan;
+use crate::snapshot::Snapshot;
+use crate::state::incarnation::Incarnation;
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
 
-pub(super) struct Peers {
+pub(crate) struct Peers {
     entries: Mutex<Vec<PeerEntry>>,
     /// How many starts and restarts are in progress.
     starting: watch::Sender<usize>,
@@ -43,7 +45,7 @@ impl PeerEntry {
 }
 
 /// The current process of a peer that survives its scope.
-pub(super) struct Process {
+pub(crate) struct Process {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
     /// Whether code outside the scope has a handle to the peer.
@@ -186,7 +188,7 @@ impl Peers {
     }
 
     /// Drops the peers, except the survivors for which `keeps` returns true.
-    pub(super) fn clear(&self, keeps: impl Fn(&Process) -> bool) {
+    pub(crate) fn clear(&self, keeps: impl Fn(&Process) -> bool) {
         self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
     }
 

@@ -6,7 +6,9 @@ use peer_base::util::mutex::Mutex;
 use peer_node::api::mailbox::Message;
 use peer_node::diag::error::Error;
 
-use crate::origin::{self, Handle, Peer};
+use crate::calls::send;
+use crate::control::peer::Peer;
+use crate::state::handle::Handle;
 
 /// The peers of this process that are still in use.
 static PEERS: Mutex<Vec<Weak<Handle>>> = Mutex::new(Vec::new());
@@ -26,5 +28,5 @@ pub(super) fn add_peer(peer: &Peer) {
 pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), Error>> {
     let peers: Vec<_> =
         PEERS.lock().iter().filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current())).collect();
-    Some(origin::post(peers.iter().find(|peer| peer.link.home() == Some(home))?, message))
+    Some(send::post(peers.iter().find(|peer| peer.link.home() == Some(home))?, message))
 }

@@ -3,8 +3,9 @@
 use peer_node::diag::error::Error;
 
 use super::current::start_link;
-use crate::api::options::StartOptions;
-use crate::origin::{Start, tool};
+use crate::control::boot::Start;
+use crate::control::tool;
+use crate::options::StartOptions;
 
 /// Runs a tool to its end, and returns its standard output.
 ///

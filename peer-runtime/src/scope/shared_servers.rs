@@ -16,7 +16,7 @@ pub struct SharedServers {
 }
 
 impl SharedServers {
-    pub(super) fn extend(&mut self, other: Self) {
+    pub(crate) fn extend(&mut self, other: Self) {
         self.directories.extend(other.directories);
         for (name, process) in other.processes {
             self.processes.entry(name).or_insert(process);

@@ -2,7 +2,7 @@
 
 use super::current;
 use super::handle::Scope;
-use crate::api::options::StartOptions;
+use crate::options::StartOptions;
 
 /// Returns start options with the `disks`, `fillable`, `incremental_syncs` and `clocks` of the calling `#[peer_test]`.
 ///

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use peer::prelude::*;
-use peer_runtime::diag::caveat::Escalation;
+use peer_runtime::verdicts::caveat::Escalation;
 use support::*;
 
 for_each_connection! {

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use peer_clock::{Escape, Event};
-use peer_runtime::api::owner::{Owner, PeerEvent};
-use peer_runtime::diag::caveat::{Caveat, Doubt};
-use peer_runtime::diag::fault_band::EscapeList;
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::fault_band::EscapeList;
+use peer_runtime::verdicts::owner::{Owner, PeerEvent};
 
 pub(super) struct Escapes {
     node: String,

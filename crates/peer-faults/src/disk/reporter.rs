@@ -6,9 +6,9 @@ use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts::display;
 use peer_disk::Event;
 use peer_report::facts::disk::sync_fault::SyncFault;
-use peer_runtime::api::owner::{Owner, PeerEvent};
-use peer_runtime::diag::caveat::{Caveat, Doubt};
-use peer_runtime::diag::fault_band::FaultBand;
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::fault_band::FaultBand;
+use peer_runtime::verdicts::owner::{Owner, PeerEvent};
 
 const FULL: &str = "the disk is full";
 

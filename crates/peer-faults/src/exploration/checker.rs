@@ -19,12 +19,13 @@ use peer_disk::crash::DiskState;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Result;
 use peer_node::diag::panic;
-use peer_runtime::api::incident::{Incident, Judged};
-use peer_runtime::api::observation::Observation;
-use peer_runtime::api::verdict::{Context, Judgement};
-use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::origin::{Adopter, move_to_annex};
+use peer_runtime::control::surroundings::move_to_annex;
 use peer_runtime::scope::{Nested, Scope};
+use peer_runtime::state::handle::Adopter;
+use peer_runtime::verdicts::incident::{Incident, Judged};
+use peer_runtime::verdicts::observation::Observation;
+use peer_runtime::verdicts::verdict::{Context, Judgement};
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::finding::{Finding, error, io_error};
 use super::original::Original;

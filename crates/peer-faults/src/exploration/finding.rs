@@ -9,8 +9,8 @@ use peer_disk::crash::{Account, Loss, Recording, SyncCall};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::Failure;
 use peer_report::facts::disk::words::count;
-use peer_runtime::api::incident::Judged;
-use peer_runtime::api::unexpected_exit::UnexpectedExit;
+use peer_runtime::verdicts::incident::Judged;
+use peer_runtime::verdicts::unexpected_exit::UnexpectedExit;
 
 use super::acks;
 

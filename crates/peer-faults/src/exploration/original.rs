@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use peer_base::util::name::random_name;
-use peer_runtime::api::options::{EnvValue, StartOptions};
+use peer_runtime::options::{EnvValue, StartOptions};
 use peer_runtime::resources::is_annex;
 
 pub(super) struct Original {

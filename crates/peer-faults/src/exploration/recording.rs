@@ -8,10 +8,10 @@ use peer_disk::Device;
 use peer_disk::crash::Recording;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::disk::words::RANGE_SYNC;
-use peer_runtime::api::observation::Observation;
-use peer_runtime::diag::caveat::Doubt;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::observation::Observation;
 
 use super::finding::{error, io_error};
 use super::strays::Strays;

@@ -7,10 +7,10 @@ use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_disk::crash::{DiskState, Loss, Recording};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::diag::caveat::Doubt;
-use peer_runtime::origin::Adopter;
 use peer_runtime::resources;
 use peer_runtime::scope::Replayable;
+use peer_runtime::state::handle::Adopter;
+use peer_runtime::verdicts::caveat::Doubt;
 
 use super::checker::{self, Checked, Checker, Running};
 use super::coverage::Coverage;

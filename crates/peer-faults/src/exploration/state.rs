@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_node::diag::error::{Error, ErrorKind, Operation};
-use peer_runtime::api::options::StartOptions;
-use peer_runtime::origin::Start;
+use peer_runtime::control::boot::Start;
+use peer_runtime::options::StartOptions;
 use peer_runtime::scope::Scope;
 
 use super::original::Original;

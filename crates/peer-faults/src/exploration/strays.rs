@@ -6,8 +6,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use peer_runtime::origin::Adopter;
 use peer_runtime::scope::Scope;
+use peer_runtime::state::handle::Adopter;
 
 /// The modification time and the length of each file in the test's directory that belongs to no peer.
 pub(super) struct Strays(BTreeMap<PathBuf, (Option<SystemTime>, u64)>);

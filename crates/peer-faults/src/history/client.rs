@@ -9,7 +9,7 @@ use std::time::Duration;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_base::util::{io_thread, truncate};
 use peer_history::{Checker, Outcome};
-use peer_runtime::api::observation::{Consuming, Poller};
+use peer_runtime::verdicts::observation::{Consuming, Poller};
 
 use super::keys;
 use super::log::SharedLog;

@@ -8,7 +8,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_history::{Checker, Op};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
-use peer_runtime::api::observation::Poller;
+use peer_runtime::verdicts::observation::Poller;
 
 use super::client::Client;
 use super::handle::History;

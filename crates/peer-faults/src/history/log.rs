@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use peer_base::util::mutex::Mutex;
 use peer_history::{Checked, Checker, Limits, Op, Operation, Outcome};
 use peer_node::diag::error::Error;
-use peer_runtime::api::incidents::Incidents;
-use peer_runtime::api::observation::Consumers;
-use peer_runtime::diag::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::incidents::Incidents;
+use peer_runtime::verdicts::observation::Consumers;
 
 use super::choices::Choices;
 use super::manner::Manner;

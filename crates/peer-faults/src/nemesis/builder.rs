@@ -10,11 +10,11 @@ use std::time::Duration;
 use peer_base::util::{setting, variables};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::diag::failure::{Failure, Result};
-use peer_runtime::api::look::Look;
-use peer_runtime::api::observation::Poller;
-use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::options::look::Look;
 use peer_runtime::scope;
+use peer_runtime::verdicts::observation::Poller;
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::cluster::Cluster;
 use super::combination::{self, SHORTEST_ROUND, Terms};

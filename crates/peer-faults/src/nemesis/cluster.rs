@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use peer_node::diag::error::Error;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::Scope;
 
 use super::custom::Customs;

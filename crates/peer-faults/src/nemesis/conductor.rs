@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_disk::Moment;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
 use super::board::Board;

@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use peer_runtime::api::incidents::Incidents;
-use peer_runtime::diag::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::incidents::Incidents;
 
 use super::schedule::{Step, listed};
 

@@ -3,11 +3,11 @@
 use std::time::Instant;
 
 use peer_base::util::io_thread::{self, Pending};
-use peer_runtime::api::incident::{Incident, Judged};
-use peer_runtime::api::verdict::Context;
-use peer_runtime::diag::foreign::crashes::Kind;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::output::crashes::Kind;
 use peer_runtime::scope::Scope;
+use peer_runtime::verdicts::incident::{Incident, Judged};
+use peer_runtime::verdicts::verdict::Context;
 
 /// Returns the first failure of any of the `nodes`. Returns `None` if none has begun by the time the future from
 /// `is_over` completes.

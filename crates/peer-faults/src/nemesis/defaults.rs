@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peer_disk::Moment;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 
 use super::cluster::Cluster;
 use super::fault::{Aim, Fault};

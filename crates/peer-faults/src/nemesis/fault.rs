@@ -6,7 +6,7 @@ use std::time::Duration;
 use peer_disk::Moment;
 use peer_node::diag::failure::Result;
 use peer_report::facts::clock_fault::ClockFault;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 
 use super::custom::Custom;
 use super::schedule::{Action, Event, Harm, Target};

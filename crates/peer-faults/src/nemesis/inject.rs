@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::diag::fault_band::FaultBand;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::verdicts::fault_band::FaultBand;
 use tokio::sync::watch;
 
 use super::board::{Board, Stage};

@@ -7,7 +7,8 @@ use std::time::Duration;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::Error;
-use peer_runtime::origin::{Peer, restart_process, run_each};
+use peer_runtime::control::peer::Peer;
+use peer_runtime::control::restart::{restart_process, run_each};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 use super::holds::{Hold, Holds, Remedy};

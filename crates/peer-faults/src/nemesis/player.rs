@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::Deadline;
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::api::incident::{Incident, Judged};
-use peer_runtime::api::warning::Warning;
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::incident::{Incident, Judged};
+use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
 use super::cluster::Cluster;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline, UNLIMITED};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::api::incidents::Incidents;
-use peer_runtime::api::warning::Warning;
-use peer_runtime::diag::caveat::Doubt;
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::eventually;
+use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::incidents::Incidents;
+use peer_runtime::verdicts::warning::Warning;
 
 use super::evidence::{Evidence, error};
 use super::trial::Trial;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, UNLIMITED};
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::eventually;
 use tokio::sync::Mutex;
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_report::campaign::counted;
-use peer_runtime::api::incident::Judged;
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::verdicts::incident::Judged;
 
 use super::guide::Guide;
 use super::injection::{self, Injection};

@@ -10,7 +10,7 @@ use glob::Pattern;
 use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_disk::{Moment, SyncHold};
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
 use super::board::Faults;

@@ -3,7 +3,7 @@
 
 use std::mem::discriminant;
 
-use peer_runtime::diag::caveat::{Caveat, Doubt};
+use peer_runtime::verdicts::caveat::{Caveat, Doubt};
 
 /// Whether one of these caveats was withdrawn for the effect that `doubt` misses.
 fn is_refuted(doubt: &Doubt, caveats: &[Caveat]) -> bool {

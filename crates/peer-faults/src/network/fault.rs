@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::api::options::Endpoint;
-use peer_runtime::diag::fault_band::FaultBand;
+use peer_runtime::options::Endpoint;
 use peer_runtime::scope::Scope;
+use peer_runtime::verdicts::fault_band::FaultBand;
 use peer_switch::rule::{Hosts, Rule};
 use peer_switch::subnet::host_name;
 use tokio::sync::oneshot;

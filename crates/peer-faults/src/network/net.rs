@@ -6,9 +6,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use peer_node::diag::error::Error;
-use peer_runtime::api::options::Endpoint;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::faults::session::Session;
-use peer_runtime::origin::Peer;
+use peer_runtime::options::Endpoint;
 use peer_runtime::scope::{self, Scope};
 use peer_switch::rule::{Effect, Rule};
 use peer_switch::subnet::NODES;

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
-use peer_runtime::api::options::{Endpoint, EnvValue};
+use peer_runtime::options::{Endpoint, EnvValue};
 use peer_runtime::process::client::SpawnRequest;
 use peer_switch::network::{Network, unblocked};
 use tokio::net::TcpStream;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::api::options::StartOptions;
-use peer_runtime::process::client::{Output, Process, SpawnRequest, Spawned, Stdin};
-use peer_runtime::process::{client, launch};
+use peer_runtime::options::StartOptions;
+use peer_runtime::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
+use peer_runtime::process::launch;
 use peer_switch::network::{Network, redirect_process, unblocked};
 use peer_switch::protocol::SWITCH;
 

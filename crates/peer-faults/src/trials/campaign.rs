@@ -16,8 +16,8 @@ use peer_harness::run::nemesis::{Campaigning, Ended};
 use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
-use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::agenda::Agenda;
 use super::attempt::conclude;

@@ -9,9 +9,9 @@ use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::run::nemesis::{Attempting, Run};
 use peer_report::verdict::TestVerdict;
-use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::diag::caveat::Caveat;
 use peer_runtime::scope::progress::Printer;
+use peer_runtime::verdicts::caveat::Caveat;
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::cause::Cause;
 use super::evidence::{add_replay, add_trial};

@@ -7,7 +7,7 @@ use peer_base::util::timeouts::Deadline;
 use peer_harness::run::nemesis::Attempting;
 use peer_report::campaign::Shrunk;
 use peer_report::verdict::TestVerdict;
-use peer_runtime::api::warning::Warning;
+use peer_runtime::verdicts::warning::Warning;
 
 use super::cause::Cause;
 use super::rerun::{Ran, Voice, discard};

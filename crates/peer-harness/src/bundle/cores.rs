@@ -11,9 +11,9 @@ use object::{NativeEndian, elf};
 use peer_base::diag::reason::Reason;
 use peer_base::util::setting;
 use peer_report::facts::files::Core;
-use peer_runtime::diag::state::PeerState;
-use peer_runtime::origin::Footprint;
 use peer_runtime::os;
+use peer_runtime::snapshot::footprint::Footprint;
+use peer_runtime::state::peer_state::PeerState;
 use rustix::process::{Resource, getrlimit};
 
 /// The environment variable that enables copying core files into bundles. Copying is opt-in because a core file

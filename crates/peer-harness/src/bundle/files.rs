@@ -19,10 +19,10 @@ use std::time::Duration;
 use peer_base::util::timeouts::{self, Deadline, FILE_TIME};
 use peer_base::util::{io_thread, sort, threads};
 use peer_report::facts::files::FileEntry;
-use peer_runtime::diag::state::PeerState;
-use peer_runtime::origin::Footprint;
 use peer_runtime::os;
 use peer_runtime::resources::{is_moved_dir, planted};
+use peer_runtime::snapshot::footprint::Footprint;
+use peer_runtime::state::peer_state::PeerState;
 use peer_runtime::util::files::{FetchedFile, is_log};
 
 use super::{contents, cores, run};

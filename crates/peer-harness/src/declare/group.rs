@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use peer_node::protocol::registry::SourceLocation;
-use peer_runtime::api::warning::{Policy, Warning};
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::moment::Moment;
 

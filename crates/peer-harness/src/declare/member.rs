@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use peer_node::api::ip;
 use peer_node::diag::error::Error;
-use peer_runtime::api::options::{Endpoint, NamedPorts, StartOptions};
+use peer_runtime::options::{Endpoint, NamedPorts, StartOptions};
 use peer_runtime::scope::{self, Scope};
 
 /// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a

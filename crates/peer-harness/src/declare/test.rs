@@ -9,9 +9,9 @@ use peer_base::util::sort;
 use peer_node::diag::failure::Failure;
 use peer_node::protocol::registry::SourceLocation;
 use peer_report::verdict::ShouldPanic;
-use peer_runtime::api::options::{Connection, Crashes, StartOptions};
-use peer_runtime::api::warning::{Policy, Warning};
-use peer_runtime::origin::Peer;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::options::{Connection, Crashes, StartOptions};
+use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::body::{BodyFuture, BodyResult};
 use super::group::Repeat;

@@ -12,9 +12,12 @@ use peer_node::diag::error::Error;
 use peer_node::diag::panic::RemotePanic;
 use peer_report::problem::Problem;
 use peer_report::rank_failure::{RankCause, RankFailure};
-use peer_runtime::origin::call_name::CallName;
-use peer_runtime::origin::{Incarnation, Peer, attach, is_dying, look_for_end};
+use peer_runtime::calls::backtraces::attach;
+use peer_runtime::control::peer::Peer;
+use peer_runtime::link::call_name::CallName;
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::state::condition::{is_dying, look_for_end};
+use peer_runtime::state::incarnation::Incarnation;
 
 use super::node::{self, Comment, Job, RankError};
 use crate::declare::Test;

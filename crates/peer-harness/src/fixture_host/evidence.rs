@@ -6,9 +6,9 @@ use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
 use peer_report::foreign::timestamps;
 use peer_report::problem::Problem;
-use peer_runtime::api::incident::Judged;
-use peer_runtime::api::verdict::Judgement;
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::verdicts::incident::Judged;
+use peer_runtime::verdicts::verdict::Judgement;
 
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Peers, Remote};
 use crate::run::shared::wire::Checked;

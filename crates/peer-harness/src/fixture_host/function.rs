@@ -12,11 +12,11 @@ use std::time::{Duration, Instant, SystemTime};
 use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_report::facts::line::Line;
-use peer_runtime::api::verdict::Context;
-use peer_runtime::api::warning::Policy;
-use peer_runtime::process::{client, host};
+use peer_runtime::process::client;
 use peer_runtime::scope::{self, Occasion, Scope};
-use peer_runtime::{PeerState, os};
+use peer_runtime::verdicts::verdict::Context;
+use peer_runtime::verdicts::warning::Policy;
+use peer_runtime::{PeerState, hosts, os};
 
 use super::evidence;
 use crate::declare::{Arguments, SharedFunction};
@@ -82,7 +82,7 @@ pub(super) fn serve(
     // Otherwise a later run removes the socket.
     let _ = socket.as_pathname().map(std::fs::remove_file);
     // The exit handler of the harness would report the kills.
-    host::leave_all();
+    hosts::leave_all();
     client::end_keeper();
     os::exit_now(0)
 }

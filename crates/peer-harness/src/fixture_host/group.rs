@@ -13,10 +13,10 @@ use std::time::{Duration, SystemTime};
 
 use peer_base::util::{io_thread, threads};
 use peer_report::problem::Problem;
-use peer_runtime::api::verdict::Context;
-use peer_runtime::api::warning::Policy;
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{self, Occasion, Scope};
+use peer_runtime::verdicts::verdict::Context;
+use peer_runtime::verdicts::warning::Policy;
 
 use super::evidence::{self, diagnose};
 use crate::declare::{self, Hook};

@@ -11,17 +11,18 @@ use peer_report::facts::replay::Replay;
 use peer_report::problem::Problem;
 use peer_report::report::{Attempt, Nodes};
 use peer_runtime::faults::session::NetworkReport;
-use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{self, Attachment, Scope};
+use peer_runtime::snapshot::Snapshot;
 
-#[cfg(feature = "harness")]
-use super::bundle_facts;
 use super::collect::Failure;
 use super::peers::Peers;
 use super::standings;
+use crate::rerun;
+
+#[cfg(feature = "harness")]
+use super::bundle_facts;
 #[cfg(feature = "harness")]
 use crate::bundle;
-use crate::rerun;
 
 /// An attempt whose evidence is still being collected.
 #[derive(Default)]

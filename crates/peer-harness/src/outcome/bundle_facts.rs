@@ -5,8 +5,8 @@ use std::time::{Instant, SystemTime};
 use peer_inspect::Connection;
 use peer_report::facts::timeline::TestActivity;
 use peer_report::report::Attempt;
-use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::Attachment;
+use peer_runtime::snapshot::Snapshot;
 
 use super::peers::Peers;
 use crate::bundle::{self, Files};

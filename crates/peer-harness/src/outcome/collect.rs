@@ -13,9 +13,9 @@ use peer_report::facts::place::RunningFunction;
 use peer_report::foreign::client_errors::{self, mentions};
 use peer_report::problem::Problem;
 use peer_report::rank_failure::RankCause;
-use peer_runtime::api::unexpected_exit::UnexpectedExit;
-use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{Scope, UnlinkedExit};
+use peer_runtime::snapshot::Snapshot;
+use peer_runtime::verdicts::unexpected_exit::UnexpectedExit;
 
 use super::node_panics::NodePanic;
 use super::peers::{AT_ONCE, Peers, missed_barrier};

@@ -5,10 +5,10 @@ use std::sync::atomic::Ordering;
 
 use peer_base::util::sort;
 use peer_report::problem::{Crash, Problem};
-use peer_runtime::api::incident::{Dropped, Incident, Judged};
-use peer_runtime::api::verdict::{Context, Judgement};
-use peer_runtime::api::warning::Warning;
-use peer_runtime::diag::foreign::crashes::Kind;
+use peer_runtime::output::crashes::Kind;
+use peer_runtime::verdicts::incident::{Dropped, Incident, Judged};
+use peer_runtime::verdicts::verdict::{Context, Judgement};
+use peer_runtime::verdicts::warning::Warning;
 
 /// The maximum number of lines for each kind of warning.
 const SHOWN: usize = 10;
@@ -135,9 +135,9 @@ fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use peer_runtime::api::incidents::Incidents;
-    use peer_runtime::api::warning::Policy;
-    use peer_runtime::diag::caveat::{Doubt, Escalation};
+    use peer_runtime::verdicts::caveat::{Doubt, Escalation};
+    use peer_runtime::verdicts::incidents::Incidents;
+    use peer_runtime::verdicts::warning::Policy;
 
     use super::*;
 

@@ -17,9 +17,9 @@ use peer_node::diag::panic::{self, LIST, Listed};
 use peer_report::facts::line::Line;
 use peer_report::facts::timeline::ActivityKind;
 use peer_report::foreign::printed_panic;
-use peer_runtime::diag::foreign::crashes::Report;
-use peer_runtime::origin::Snapshot;
+use peer_runtime::output::crashes::Report;
 use peer_runtime::scope::Scope;
+use peer_runtime::snapshot::Snapshot;
 use peer_runtime::util::cargo;
 
 /// How long the nodes of a failed test may take to list their panics.

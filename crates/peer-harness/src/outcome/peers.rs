@@ -14,8 +14,8 @@ use peer_report::facts::timeline::BandSpan;
 use peer_report::foreign::client_errors::mentions_timeout;
 use peer_report::problem::Problem;
 use peer_report::report::Nodes;
-use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::{self, Dropping, Scope, View};
+use peer_runtime::snapshot::Snapshot;
 
 use super::node_panics::NodePanics;
 use super::readings::Readings;

@@ -8,8 +8,8 @@ use peer_base::util::{io_thread, threads};
 use peer_report::cause::evidence::Panic;
 use peer_report::cause::first_cause::{Counted, Finding};
 use peer_report::problem::Problem;
-use peer_runtime::api::warning::Warning;
 use peer_runtime::scope::Scope;
+use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 

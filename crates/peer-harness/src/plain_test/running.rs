@@ -9,20 +9,20 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::{io_thread, threads};
 use peer_inspect::Watch;
 use peer_report::problem::Problem;
-use peer_runtime::api::verdict::Context;
 use peer_runtime::os::functions::has_symbols;
 use peer_runtime::scope::{Occasion, Scope};
+use peer_runtime::verdicts::verdict::Context;
 
 use super::ended::{self, Ended};
 use super::evidence;
 use super::hang::Alarm;
 use crate::event::Note;
-use crate::outcome::{Consequences, Peers, Remote};
-use crate::report::{Forwarded, Libtest, PlainReport};
+use crate::outcome::{self, Consequences, Peers, Remote};
+use crate::report::{self, Forwarded, Libtest, PlainReport};
 use crate::run::shared::uses;
 use crate::run::shared::wire::Checked;
 use crate::selection::Selection;
-use crate::{ending, outcome, report, runner};
+use crate::{ending, runner};
 
 /// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
 /// test that catches its panics may panic any number of times.

@@ -8,8 +8,8 @@ use peer_base::util::timeouts;
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
 use peer_report::verdict::ShouldPanic;
-use peer_runtime::api::warning::Policy;
 use peer_runtime::scope::{Conclusion, Scope, Show};
+use peer_runtime::verdicts::warning::Policy;
 
 use super::booting::Booting;
 use super::cancel::Cancel;

@@ -4,8 +4,9 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Waker};
 
 use peer_report::problem::Problem;
-use peer_runtime::origin::{AfterRestart, Handle, Peer};
+use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::{Nodes, Scope, ct_peer};
+use peer_runtime::state::handle::{AfterRestart, Handle};
 
 use crate::boots::{self, Boot, FirstError};
 use crate::declare::{BodyError, Each, Member, Test};

@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 use peer_base::util::{io_thread, timeouts};
 use peer_report::problem::Problem;
 use peer_report::report::Blocked;
-use peer_runtime::api::verdict::Context;
-use peer_runtime::api::warning::Warning;
 use peer_runtime::scope::{Scope, Show};
+use peer_runtime::verdicts::verdict::Context;
+use peer_runtime::verdicts::warning::Warning;
 
 use super::cancel::Cancel;
 use super::nemesis;

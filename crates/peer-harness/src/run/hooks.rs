@@ -9,9 +9,9 @@ use std::time::Duration;
 use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 use peer_report::verdict::TestVerdict;
-use peer_runtime::api::warning::Policy;
 use peer_runtime::process::run::Run;
 use peer_runtime::scope::{Scope, Show};
+use peer_runtime::verdicts::warning::Policy;
 
 use super::attempt::Surroundings;
 use super::cancel::Cancel;

@@ -18,8 +18,8 @@ use peer_inspect::OwnThread;
 use peer_node::diag::panic::{self, Skip};
 use peer_report::facts::place::Place;
 use peer_report::problem::{ErrorProblem, PanicProblem, Problem};
-use peer_runtime::api::observation::Poller;
 use peer_runtime::scope::{self, Conclusion, Occasion, Scope, Show};
+use peer_runtime::verdicts::observation::Poller;
 use tokio::sync::Notify;
 
 use super::cancel::{Cancel, Subscription};

@@ -1,13 +1,12 @@
 //! The handle to a process that the keeper spawned.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::io;
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
+use std::{fmt, io};
 
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::reason::Reason;
@@ -20,10 +19,11 @@ use rustix::io::Errno;
 use tokio::sync::{oneshot, watch};
 
 use super::memory;
-use crate::api::peer_ip::HostAddress;
+use crate::options::peer_ip::HostAddress;
+use crate::os;
+use crate::os::process_tag::ProcessTag;
 use crate::os::processes::{self, Seen};
 use crate::os::segments::Segment;
-use crate::os::{self, process_tag::ProcessTag};
 use crate::resources::Segments;
 
 /// How long to wait for a relay to report the condition of a process. After this time-out, the condition is unknown.

@@ -11,11 +11,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, OnceLock};
 
 use peer_base::diag::reason::Reason;
-use peer_base::util::interrupt;
-use peer_base::util::io_thread;
 use peer_base::util::mutex::Mutex;
-use peer_base::util::name;
-use peer_base::util::threads;
+use peer_base::util::{interrupt, io_thread, name, threads};
 use peer_keeper::wire::{DESCRIPTORS, FromKeeper, KEEPER, LIMIT, ProcessEvent, Spawn, ToKeeper};
 use peer_node::protocol::wire::frame::Stream;
 use rand::RngExt;
@@ -27,10 +24,10 @@ use tokio::sync::{oneshot, watch};
 use super::handle::Process;
 use super::keeper_socket::{KeeperSocket, Outgoing};
 use super::request::spawn_error;
-use crate::diag::boot::shortage;
 use crate::os::process_tag::{self, ProcessTag};
 use crate::os::tree::{Roots, Search, SubtreeKill};
 use crate::os::{self, loader, processes, segments};
+use crate::process::spawn_problem::shortage;
 
 /// The pid of the test runner. This process must not outlive that runner.
 static RUNNER: OnceLock<u32> = OnceLock::new();

@@ -11,10 +11,9 @@ use peer_base::util::name;
 use peer_base::util::timeouts::Deadline;
 use peer_keeper::wire::{Spawn, SpawnFailure, Step};
 
-use crate::api::options::EnvValue;
+use crate::options::EnvValue;
 use crate::os::process_tag::ProcessTag;
-use crate::os::{self, loader};
-use crate::os::{processes, valgrind};
+use crate::os::{self, loader, processes, valgrind};
 
 /// The initial and the maximum delay before retrying to execute a file that is open for writing. The delay doubles
 /// after each attempt.

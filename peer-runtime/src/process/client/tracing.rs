@@ -7,7 +7,7 @@ use peer_base::util::setting;
 use peer_base::util::timeouts::debugged;
 use peer_inspect::{Tracing, is_traceable};
 
-use crate::api::options::EnvValue;
+use crate::options::EnvValue;
 use crate::os::processes;
 use crate::process::client::request::SpawnRequest;
 

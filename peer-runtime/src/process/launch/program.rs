@@ -2,11 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::api::options::{Exec, StartOptions};
+use crate::options::{Exec, StartOptions};
 use crate::util::cargo;
 
 /// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
-pub(super) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
+pub(crate) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
     if let Some(moved) = cargo::relocated(&exec.program) {
         return moved;
     }

@@ -9,7 +9,7 @@ use peer_node::api::barrier::{Broken, Members, Who};
 use peer_node::diag::error::Break;
 
 use super::table::{Meeting, Wait};
-use crate::origin::Snapshot;
+use crate::snapshot::Snapshot;
 
 pub(super) struct TimeoutReport<'a> {
     pub(super) whose: &'a str,

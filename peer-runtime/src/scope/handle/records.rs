@@ -12,11 +12,12 @@ use peer_report::facts::line::Line;
 use peer_report::facts::timeline::BandSpan;
 
 use super::Scope;
-use crate::diag::fault_band::FaultBand;
-use crate::origin::{Peer, Snapshot};
+use crate::control::peer::Peer;
 use crate::scope::panics::Panics;
 use crate::scope::shared_servers::SharedServers;
+use crate::snapshot::Snapshot;
 use crate::util::bounded_log::BoundedLog;
+use crate::verdicts::fault_band::FaultBand;
 
 /// The memory limit, in bytes, for the comments that a test adds with `peer::comment`.
 const COMMENTS: usize = 1 << 20;

@@ -7,7 +7,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{self, Deadline};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::diag::caveat::Doubt;
+use peer_runtime::verdicts::caveat::Doubt;
 
 use super::{Injector, at_once};
 use crate::nemesis::board::Stage;

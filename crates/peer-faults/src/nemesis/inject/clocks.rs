@@ -5,9 +5,9 @@ use std::sync::Arc;
 use peer_node::diag::error::Error;
 use peer_report::facts::clock_fault::ClockFault;
 use peer_runtime::Clocks;
-use peer_runtime::diag::caveat::Caveat;
+use peer_runtime::control::peer::Peer;
 use peer_runtime::faults::clock::Passage;
-use peer_runtime::origin::Peer;
+use peer_runtime::verdicts::caveat::Caveat;
 
 use super::Injector;
 use crate::clock::{self, ActiveFault, NodeClock};

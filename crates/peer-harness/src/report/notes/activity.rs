@@ -4,8 +4,8 @@ use std::fmt::Write;
 use std::sync::Arc;
 
 use peer_report::facts::description::Description;
-use peer_runtime::origin::Snapshot;
 use peer_runtime::scope::Scope;
+use peer_runtime::snapshot::Snapshot;
 
 use crate::event::Running;
 

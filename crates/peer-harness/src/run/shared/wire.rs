@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use peer_node::api::codec;
 use peer_report::problem::Problem;
-use peer_runtime::api::warning::Policy;
+use peer_runtime::verdicts::warning::Policy;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -1,0 +1,10 @@
+//! The traffic with a running peer: `send` writes calls, messages and input, and `connection` reads replies and output.
+//!
+//! It may use all subjects up to `state`. It neither starts nor stops a peer.
+
+pub mod backtraces;
+mod barrier;
+pub(crate) mod call;
+pub(crate) mod connection;
+pub(crate) mod heartbeat;
+pub(crate) mod send;

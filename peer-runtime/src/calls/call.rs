@@ -1,0 +1,239 @@
+//! The future that represents a remote call on the caller's side.
+//!
+//! The arguments are encoded when the call is created. The thread that first polls the call also writes it to the
+//! connection, unless another frame is queued.
+//!
+//! The reply passes through the I/O thread, which costs each call a third context switch. But a caller that read the
+//! connection itself would block its runtime, and its call could return before the origin had read what the function
+//! printed.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use peer_base::util::buffers;
+use peer_base::util::timeouts::{CALL, Deadline};
+use peer_node::api::codec;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::wire::message::Refusal;
+use serde::de::DeserializeOwned;
+use tokio::sync::oneshot;
+
+use super::backtraces;
+use crate::link::call_name::CallName;
+use crate::link::pending_calls::CallAnswer;
+use crate::state::address;
+use crate::state::incarnation::Incarnation;
+use crate::util::cargo;
+use crate::verdicts::observation::Observation;
+
+const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
+const UNDEF: &str = "check the names of the module and the function; the function needs `#[remote]`, and the node's \
+                     executable must link its crate, for example with `use mydb as _;`";
+const PAUSED: &str = "the node is paused; call `resume()`";
+const STALLED: &str = "a fault of the node's disk is holding or delaying a sync; `disk().heal()` completes it";
+
+/// A `'static` future for a remote call. The call is sent when the future is first polled.
+///
+/// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) return this future. It waits 5 s for the
+/// result, unless [`timeout`](Self::timeout) sets another limit. After a timeout or a drop of the future, the function
+/// keeps running in the node, and reports show the call until the function finishes.
+///
+/// A call does not time out if its node has exited before the limit. It fails with the reason of that exit. After a
+/// crash, this can take up to 40 s longer than the limit, because the origin first waits for the node's descendants and
+/// finds the source line.
+///
+/// ```
+/// use peer::prelude::*;
+/// # use std::time::Duration;
+/// #[remote]
+/// fn double(n: u32) -> u32 { 2 * n }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer = ct_peer!().await?;
+/// assert_eq!(peer.call(double, (4,)).timeout(Duration::from_secs(30)).await?, 8);
+/// assert_eq!(peer.call(double, (4,)).timeout(peer::UNLIMITED).await?, 8);
+/// # peer.stop().await?; Ok(()) }
+/// ```
+#[must_use = "a call is not sent until it is awaited; to send without waiting, use `cast`"]
+pub struct Call<R> {
+    call: UntypedCall,
+    decode: fn(&[u8]) -> Result<R, String>,
+}
+
+/// The part of a call that does not depend on the result type. It is a separate type so that its code is compiled only
+/// once.
+struct UntypedCall {
+    peer: Arc<Incarnation>,
+    name: CallName,
+    timeout: Duration,
+    state: CallState,
+}
+
+enum CallState {
+    Failed(Option<Error>),
+    Unsent { seq: u64, frame: Vec<u8> },
+    Sent { seq: u64, answer: oneshot::Receiver<CallAnswer> },
+    Done,
+}
+
+impl<R> Call<R> {
+    pub(crate) fn new(
+        peer: Arc<Incarnation>,
+        name: CallName,
+        frame: Result<(u64, Vec<u8>), Error>,
+        decode: fn(&[u8]) -> Result<R, String>,
+    ) -> Self {
+        let state = match frame {
+            Ok((seq, frame)) => CallState::Unsent { seq, frame },
+            Err(error) => CallState::Failed(Some(error)),
+        };
+        Self { call: UntypedCall { peer, name, timeout: CALL, state }, decode }
+    }
+
+    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.call.timeout = timeout;
+        self
+    }
+}
+
+impl UntypedCall {
+    fn operation(&self) -> String {
+        format!("call to `{}`", self.name)
+    }
+
+    fn error(&self, kind: ErrorKind, what: impl Into<String>) -> Error {
+        self.peer.error(kind, self.operation(), what)
+    }
+
+    fn send(&mut self) -> Result<(), Error> {
+        let CallState::Unsent { seq, frame } = &mut self.state else { return Ok(()) };
+        let (seq, frame) = (*seq, std::mem::take(frame));
+        self.state = CallState::Done;
+        self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
+        let answer = self.peer.link.calls.add(seq, self.name.clone(), Deadline::of_user(self.timeout));
+        // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
+        self.peer.link.outbox.send(&frame);
+        buffers::recycle(frame);
+        self.state = CallState::Sent { seq, answer };
+        Ok(())
+    }
+
+    /// Returns the encoded result.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Vec<u8>, Error>> {
+        if let Err(error) = self.send() {
+            return Poll::Ready(Err(error));
+        }
+        let answer = match &mut self.state {
+            CallState::Failed(error) => {
+                let polled_again =
+                    || Error::new(ErrorKind::Io, "call", "the future was polled again after it had failed");
+                return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
+            }
+            CallState::Sent { answer, .. } => match Pin::new(answer).poll(cx) {
+                Poll::Pending => return Poll::Pending,
+                // The fallback should never be needed, because every pending call is answered before its sender is
+                // dropped.
+                Poll::Ready(answer) => answer.unwrap_or(CallAnswer::TimedOut),
+            },
+            CallState::Unsent { .. } | CallState::Done => {
+                return Poll::Ready(Err(Error::new(
+                    ErrorKind::Io,
+                    self.operation(),
+                    "the future was polled after completion",
+                )));
+            }
+        };
+        self.state = CallState::Done;
+        Poll::Ready(self.result(answer))
+    }
+
+    fn result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
+        Err(match answer {
+            CallAnswer::Reply(payload) => return Ok(payload),
+            CallAnswer::Panic(mut panic) => {
+                self.peer.panic_received(panic.location());
+                backtraces::attach(&self.peer, &mut panic);
+                self.error(ErrorKind::Panic(panic), "")
+            }
+            CallAnswer::Raised(exception) => self.error(ErrorKind::Raised(exception), ""),
+            CallAnswer::Refused(refusal, text) => {
+                let kind = match refusal {
+                    Refusal::Undef => ErrorKind::Undef,
+                    Refusal::BadArg => ErrorKind::BadArg,
+                    Refusal::TooLarge => ErrorKind::TooLarge,
+                    Refusal::Codec => ErrorKind::Codec,
+                    Refusal::NotRun => ErrorKind::Io,
+                    Refusal::Returned => ErrorKind::Returned,
+                };
+                if refusal == Refusal::Returned {
+                    self.peer.link.calls.returned_err(self.name.shown());
+                }
+                if refusal == Refusal::Undef {
+                    let outdated =
+                        cargo::outdated(&self.peer.identity.command_line).map(|outdated| format!("\n{outdated}"));
+                    self.error(kind, text + &outdated.unwrap_or_default()).hint(UNDEF)
+                } else {
+                    self.error(kind, text)
+                }
+            }
+            CallAnswer::TimedOut => {
+                let error = Error::timeout(self.operation(), self.timeout, "reply").on(self.peer.identity.node());
+                let is_stalled = self.peer.is_sync_stalled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed));
+                let fault = self.peer.pause.is_paused().then_some(PAUSED).or(is_stalled.then_some(STALLED));
+                let error = if fault.is_some() { error } else { error.timeout_hint(STILL_RUNNING) };
+                let network =
+                    address::loopback_hint(&self.peer).map(|it| format!("if it waits for another node: {it}"));
+                let hints: Vec<String> = fault.map(str::to_owned).into_iter().chain(network).collect();
+                let error = if hints.is_empty() { error } else { error.hint(hints.join("\n")) };
+                error.output(self.peer.console.last_lines())
+            }
+            CallAnswer::Down(reason) => {
+                self.peer.observe(Observation::Error);
+                let what = format!("the node went down: {}", self.peer.explain(&reason));
+                self.error(ErrorKind::NoConnection(Some(reason)), what)
+            }
+        })
+    }
+
+    fn undecoded(&self, length: usize, wanted: &str, problem: &str) -> Error {
+        let bytes = if length == 1 { "1 byte".to_owned() } else { format!("{length} bytes") };
+        self.error(ErrorKind::Codec, format!("cannot decode the reply of {bytes} as `{wanted}`: {problem}"))
+    }
+}
+
+impl<R: DeserializeOwned> Future for Call<R> {
+    type Output = Result<R, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        self.call.poll(cx).map(|payload| {
+            let payload = payload?;
+            let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
+            let result = (self.decode)(&payload).map_err(undecoded)?;
+            if codec::is_err::<R>(&payload) {
+                self.call.peer.link.calls.returned_err(self.call.name.shown());
+            }
+            buffers::recycle(payload);
+            Ok(result)
+        })
+    }
+}
+
+impl Drop for UntypedCall {
+    fn drop(&mut self) {
+        if let CallState::Sent { seq, .. } = &self.state {
+            self.peer.link.calls.give_up(*seq);
+        }
+    }
+}
+
+impl<R> fmt::Debug for Call<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let UntypedCall { name, timeout, .. } = &self.call;
+        f.debug_struct("Call").field("function", &name.function).field("timeout", timeout).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,224 @@
+//! Sends calls, messages and input to a peer. Each function validates the operation, and then writes one frame.
+
+use std::time::Instant;
+
+use peer_node::api::codec::{self, Encoding};
+use peer_node::api::mailbox::{Message, Target};
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::registry;
+use peer_node::protocol::wire::frame;
+use peer_node::protocol::wire::message::{self, Function, ToPeer};
+use peer_report::facts::timeline::ActivityKind;
+use serde::Serialize;
+
+use crate::options::Input;
+use crate::options::kind::{Dialect, PeerKind};
+use crate::state::erlang_peer::ErlangPeer;
+use crate::state::incarnation::Incarnation;
+
+/// A function that appends the encoded arguments of a call to a buffer.
+type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;
+
+/// Encodes a call for a node that runs the same build as the origin. `name` is the function's type name. Returns the
+/// sequence number and the frame of the call.
+pub(crate) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(u64, Vec<u8>), Error> {
+    let function = check_typed(peer, name, "call")?;
+    let seq = peer.link.calls.number();
+    let frame = frame(peer, &ToPeer::Call { seq, function }, encode, &|| format!("call to `{name}`"))?;
+    Ok((seq, frame))
+}
+
+/// Encodes a call to a function that the node looks up by module and name. Returns the sequence number and the frame of
+/// the call.
+pub(crate) fn named_call<A: Serialize>(
+    peer: &Incarnation,
+    function: Function<'_>,
+    args: &A,
+) -> Result<(u64, Vec<u8>), Error> {
+    let text = function.to_string();
+    let operation = || format!("call to `{text}`");
+    check_node(peer, operation)?;
+    check_names(peer, &function, &operation)?;
+    let seq = peer.link.calls.number();
+    let encode = |out: &mut Vec<u8>| match names_encoding(peer) {
+        Encoding::Term => peer.erlang.append_arguments(args, out),
+        _ => codec::to_message_pack(args, out),
+    };
+    let frame = frame(peer, &ToPeer::Call { seq, function }, &encode, &operation)?;
+    Ok((seq, frame))
+}
+
+#[cfg(feature = "erlang")]
+pub(crate) fn cast_named<A: Serialize>(peer: &Incarnation, function: Function<'_>, args: &A) -> Result<(), Error> {
+    let text = function.to_string();
+    let operation = || format!("cast to `{text}`");
+    check_node(peer, operation)?;
+    check_names(peer, &function, &operation)?;
+    let encode = |out: &mut Vec<u8>| peer.erlang.append_arguments(args, out);
+    let frame = frame(peer, &ToPeer::Cast { function }, &encode, &operation)?;
+    send_frame(peer, &frame, operation)
+}
+
+/// Rejects module and function names that are too long for Erlang, because they would make the Erlang node exit.
+fn check_names(peer: &Incarnation, function: &Function<'_>, operation: &dyn Fn() -> String) -> Result<(), Error> {
+    if let Function::Named { module, name, .. } = function
+        && peer.identity.kind == PeerKind::Erlang
+        && let Some(problem) = [module, name].into_iter().find_map(|name| ErlangPeer::name_problem(name))
+    {
+        return Err(peer.error(ErrorKind::BadArg, operation(), problem));
+    }
+    Ok(())
+}
+
+/// Returns the encoding of arguments and results for calls by module and function name, as in `Peer::apply`.
+pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
+    match peer.identity.kind {
+        PeerKind::Erlang => Encoding::Term,
+        _ => Encoding::MessagePack,
+    }
+}
+
+pub(crate) fn cast(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Result<(), Error> {
+    let function = check_typed(peer, name, "cast")?;
+    let operation = || format!("cast to `{name}`");
+    let frame = frame(peer, &ToPeer::Cast { function }, encode, &operation)?;
+    send_frame(peer, &frame, operation)?;
+    peer.history.add(ActivityKind::Cast, name.into(), Instant::now());
+    Ok(())
+}
+
+pub(crate) fn message<M: Serialize>(peer: &Incarnation, to: Target, message: &M) -> Result<(), Error> {
+    let operation = format!("message to mailbox `{}`", to.name());
+    let encoding = if peer.link.same_build() { Encoding::Postcard } else { names_encoding(peer) };
+    let message = match encoding {
+        Encoding::Term => peer.erlang.message(to, message),
+        _ => Message::new(to, encoding, message),
+    };
+    let message = message
+        .map_err(|problem| peer.error(ErrorKind::Codec, operation, format!("cannot encode the message: {problem}")))?;
+    post(peer, &message)
+}
+
+pub(crate) fn post(peer: &Incarnation, message: &Message) -> Result<(), Error> {
+    let operation = || format!("message to mailbox `{}`", message.to.name());
+    check_node(peer, operation)?;
+    let Message { to, type_name, encoding, payload } = message;
+    let head = ToPeer::Message { to: to.clone(), type_name, encoding: *encoding };
+    let frame = raw_frame(peer, &head, payload, operation)?;
+    send_frame(peer, &frame, operation)
+}
+
+/// Writes to the peer's standard input. A Rust node receives the bytes in a protocol frame. A peer that is not a node
+/// receives the raw bytes.
+pub(crate) fn feed(peer: &Incarnation, bytes: &[u8]) -> Result<(), Error> {
+    let operation = || "input".to_owned();
+    check_fed(peer)?;
+    match peer.identity.kind.dialect() {
+        Some(Dialect::Rust) => send_frame(peer, &raw_frame(peer, &ToPeer::Input, bytes, operation)?, operation),
+        Some(Dialect::Erlang) => peer.check_running(operation).map(|()| peer.erlang.feed(bytes)),
+        None => send_frame(peer, bytes, operation),
+    }
+}
+
+pub(crate) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
+    check_fed(peer)?;
+    let operation = || "end of input".to_owned();
+    match peer.identity.kind.dialect() {
+        Some(Dialect::Rust) => send_frame(peer, &message::small(&ToPeer::EndOfInput), operation),
+        Some(Dialect::Erlang) => peer.check_running(operation).map(|()| peer.erlang.end_input()),
+        None => peer.check_running(operation).map(|()| peer.link.outbox.finish()),
+    }
+}
+
+/// Prints the error of a failed send on the console, for operations that do not return errors to their caller.
+pub(crate) fn note_failure(peer: &Incarnation, sent: Result<(), Error>) {
+    if let Err(error) = sent {
+        peer.console.note(&error.without_output().to_string());
+    }
+}
+
+fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<(), Error> {
+    if peer.identity.kind.dialect().is_some() {
+        return Ok(());
+    }
+    let what = "a peer that was started with `program` has no functions and no mailboxes";
+    Err(peer.error(ErrorKind::Undef, operation(), what).hint(
+        "talk to the program through its own client library; if the program uses `peer-node`, start it with \
+            `exec` to make it a node",
+    ))
+}
+
+fn check_fed(peer: &Incarnation) -> Result<(), Error> {
+    if peer.identity.options.input == Input::Fed {
+        return Ok(());
+    }
+    let error = peer.error(ErrorKind::BadOption, "input", "the peer was started with an empty standard input");
+    Err(error.hint("start it with `input: Input::Fed`"))
+}
+
+/// Checks that the function can be called by its type name, and returns the key that identifies it in the node.
+fn check_typed<'a>(peer: &Incarnation, name: &'a str, what: &str) -> Result<Function<'a>, Error> {
+    let operation = || format!("{what} to `{name}`");
+    check_node(peer, operation)?;
+    let function = Function::Typed(name);
+    registry::find(&function).map_err(|(_, problem)| {
+        peer.error(ErrorKind::Undef, operation(), problem).hint("put `#[remote]` on the function")
+    })?;
+    if peer.link.hello.get().is_some() && !peer.link.same_build() {
+        let problem = "the node and its origin run different executables, so `call` cannot check the types";
+        let error = peer.error(ErrorKind::Undef, operation(), problem);
+        return Err(error.hint("call the function by name: `peer.apply(\"module\", \"function\", arguments)`"));
+    }
+    Ok(function)
+}
+
+fn frame(
+    peer: &Incarnation,
+    head: &ToPeer<'_>,
+    encode: &Encode<'_>,
+    operation: &dyn Fn() -> String,
+) -> Result<Vec<u8>, Error> {
+    let mut frame = Vec::with_capacity(128);
+    let mut encoded = Ok(());
+    let fits = frame::append(&mut frame, peer.link.frame_limit, |out| {
+        message::header(head, out);
+        encoded = encode(out);
+    });
+    encoded.map_err(|problem| {
+        peer.error(ErrorKind::Codec, operation(), format!("cannot encode the arguments: {problem}"))
+    })?;
+    fits.map_err(|length| too_large(peer, length, operation()))?;
+    Ok(frame)
+}
+
+fn raw_frame(
+    peer: &Incarnation,
+    head: &ToPeer<'_>,
+    payload: &[u8],
+    operation: impl Fn() -> String,
+) -> Result<Vec<u8>, Error> {
+    let mut frame = Vec::new();
+    message::append(&mut frame, peer.link.frame_limit, head, payload)
+        .map_err(|length| too_large(peer, length, operation()))?;
+    Ok(frame)
+}
+
+fn too_large(peer: &Incarnation, length: usize, operation: String) -> Error {
+    let what = format!(
+        "the message has {length} bytes, and the limit is {}: raise the option `frame_limit`",
+        peer.link.frame_limit
+    );
+    peer.error(ErrorKind::TooLarge, operation, what)
+}
+
+fn send_frame(peer: &Incarnation, frame: &[u8], operation: impl Fn() -> String) -> Result<(), Error> {
+    peer.check_running(&operation)?;
+    if peer.link.outbox.send(frame) {
+        return Ok(());
+    }
+    let what = match peer.identity.kind.dialect() {
+        Some(_) => "the control connection is closed",
+        None => "its standard input is closed",
+    };
+    Err(peer.error(ErrorKind::NoConnection(None), operation(), what))
+}

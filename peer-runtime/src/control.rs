@@ -1,0 +1,19 @@
+//! The control of a peer. `resolve` and `boot` start it, its `task` runs it until it is gone, and the other files are
+//! the methods of [`Peer`](crate::Peer).
+//!
+//! It may use every subject except `scope`, which it sees only as the owner of a peer.
+
+pub mod boot;
+mod changed_options;
+pub(crate) mod clock;
+pub(crate) mod disk;
+mod follow;
+pub(crate) mod lifecycle;
+pub(crate) mod line_wait;
+pub mod peer;
+mod resolve;
+pub mod restart;
+mod stopped_files;
+pub mod surroundings;
+pub(crate) mod task;
+pub(crate) mod tool;

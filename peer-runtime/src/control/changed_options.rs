@@ -1,0 +1,154 @@
+//! The options that a restart cannot change. An omitted option keeps its old value, and a different value is rejected.
+
+use std::fmt::Debug;
+
+use peer_node::api::ip;
+use peer_node::diag::error::{Error, ErrorKind};
+
+use crate::hosts::location::Location;
+use crate::options::{Exec, Host, Launcher, StartOptions, peer_ip};
+use crate::state::handle::LaunchSpec;
+
+/// Returns the options for a restart: `new`, plus the peer's original values of the options that persist across
+/// restarts.
+pub(crate) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
+    let (given, now) = (&*old.given, &*old.options);
+    inherit_program(&mut new, given);
+    same("name", new.name.as_ref(), now.name.as_ref())?;
+    same("host", new.host.as_ref(), now.host.as_ref())?;
+    same("longnames", new.longnames, now.longnames.or(Some(now.host.as_ref().is_some_and(|host| host.contains('.')))))?;
+    let address = |options: &StartOptions| options.endpoint().map(|endpoint| endpoint.ip());
+    if new.network.is_some() && new.endpoint() != now.endpoint() {
+        return Err(refusal("network", &address(&new), address(now)));
+    }
+    let is_here = |host: &Host| host.launcher == Launcher::Here && now.on.is_none();
+    if let Some(host) = new.on.as_ref().filter(|host| new.on != given.on && new.on != now.on && !is_here(host)) {
+        return Err(refusal("on", &host.to_string(), now.on.as_ref().map(Host::to_string)));
+    }
+    // A path on another host is not relative to the origin's working directory, so leave it unchanged.
+    let absolute = |path| now.on.is_none().then(|| std::path::absolute(path).ok()).flatten();
+    let directory = new.current_dir.clone().map(|path| absolute(path.clone()).unwrap_or(path));
+    same("current_dir", directory.as_ref(), given.current_dir.as_ref())?;
+    same("user", new.user.as_ref(), now.user.as_ref())?;
+    same("clock_at", new.clock_at, now.clock_at)?;
+    same_switches(&new, now)?;
+    same_prefix(&new, now)?;
+    let mut ports = given.ports.clone();
+    for (name, port) in std::mem::take(&mut new.ports.0) {
+        match ports.0.iter().find(|(known, _)| *known == name) {
+            Some(known) => same("ports", Some(&(name, port)), Some(known))?,
+            None => ports.0.push((name, port)),
+        }
+    }
+    match new.env.iter().any(|(name, _)| name == ip::VARIABLE) {
+        true => same_address(&new, now)?,
+        false => new.env.extend(given.env.iter().filter(|(name, _)| name == ip::VARIABLE).cloned()),
+    }
+    let StartOptions {
+        name,
+        host,
+        longnames,
+        network,
+        on,
+        current_dir,
+        own_dir,
+        own_tmp,
+        user,
+        clock,
+        clock_at,
+        disk,
+        fillable,
+        incremental_syncs,
+        ..
+    } = given.clone();
+    Ok(StartOptions {
+        name,
+        host,
+        longnames,
+        network,
+        on,
+        current_dir,
+        own_dir,
+        own_tmp,
+        user,
+        clock,
+        clock_at,
+        disk,
+        fillable,
+        incremental_syncs,
+        ports,
+        ..new
+    })
+}
+
+/// Keeps the old program and the old `ready` if `new` omits them. A restart may set both explicitly.
+///
+/// The defaults would be wrong here: the restart would run the test executable instead of the server, and would not
+/// wait until the server is ready.
+fn inherit_program(new: &mut StartOptions, given: &StartOptions) {
+    if new.exec.is_none() && new.program.is_none() && new.erlang.is_none() {
+        (new.exec, new.program, new.erlang) = (given.exec.clone(), given.program.clone(), given.erlang.clone());
+        new.release = new.release.take().or_else(|| given.release.clone());
+    }
+    if new.ready.is_none() && new.erlang.is_none() {
+        new.ready.clone_from(&given.ready);
+    }
+}
+
+fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    let mut implied = new.clone();
+    implied.imply();
+    let switches = [
+        ("fillable", implied.fillable, now.fillable),
+        ("incremental_syncs", implied.incremental_syncs, now.incremental_syncs),
+        ("disk", implied.disk, now.disk),
+        ("clock", implied.clock, now.clock),
+        ("own_dir", implied.own_dir, now.own_dir),
+        ("own_tmp", implied.own_tmp, now.own_tmp),
+    ];
+    switches.into_iter().try_for_each(|(option, is_on, now)| {
+        same(option, (is_on || new.turned_off.contains(&option)).then_some(is_on), Some(now))
+    })
+}
+
+/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
+/// such as the container image, may change.
+fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    let host =
+        |options: &StartOptions| options.exec.as_ref().and_then(Location::of_prefix).map(|host| host.to_string());
+    let (new_host, old_host) = (host(new), host(now));
+    if new_host == old_host {
+        return Ok(());
+    }
+    let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
+    let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
+    Err(cannot_change("exec", &value, &format!("a restart cannot change the host, and the peer runs {old_host}")))
+}
+
+fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    if peer_ip::of_peer(new).map_err(Error::bad_option)? == peer_ip::of_peer(now).map_err(Error::bad_option)? {
+        return Ok(());
+    }
+    Err(cannot_change("env", ip::VARIABLE, "a restart cannot change the address of the peer"))
+}
+
+fn same<T: PartialEq + Debug>(option: &str, new: Option<T>, now: Option<T>) -> Result<(), Error> {
+    match new {
+        Some(new) if Some(&new) != now.as_ref() => Err(refusal(option, &new, now)),
+        _ => Ok(()),
+    }
+}
+
+fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
+    let now = now.map_or_else(|| "none".to_owned(), |now| format!("`{now:?}`"));
+    cannot_change(
+        option,
+        &format!("{new:?}"),
+        &format!("a restart cannot change this option; its current value is {now}"),
+    )
+}
+
+fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
+    Error::new(ErrorKind::BadOption, "restart", format!("invalid option `{option}: {value}`: {problem}"))
+        .hint("leave this option unchanged, or start another peer")
+}

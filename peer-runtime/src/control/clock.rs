@@ -1,0 +1,198 @@
+//! The clock of a peer: skipped time, and the faults of its wall clock.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_report::facts::clock_fault::ClockFault;
+
+use super::peer::Peer;
+use crate::faults::clock::{Passage, WallClock};
+
+/// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its descendants.
+/// Needs the feature `faults`. OTP has no such type.
+///
+/// [`skip`](Self::skip) and [`run_for`](Self::run_for) let time pass, also for `Instant` and for sleeps. The other
+/// methods are faults of the wall clock alone. Jumps add up, also with a drift and a strobe, and last until
+/// [`heal`](Self::heal). All changes last over a restart, and the peer may be paused or down meanwhile.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// # #[remote] fn holds_lease() -> bool { false }
+/// #[peer_test(nodes = 1, clocks)]
+/// async fn a_lease_expires(nodes: Nodes) -> peer::Result {
+///     nodes[0].clock().skip(Duration::from_secs(60)).await?;
+///     assert!(!nodes[0].call(holds_lease, ()).await?);
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+///
+/// # What follows the clock
+///
+/// | the program uses | at a skip | at a fault of the wall clock |
+/// |---|---|---|
+/// | `time`, `gettimeofday`, and `clock_gettime` with `CLOCK_REALTIME`, its coarse form or `CLOCK_TAI` | follows | follows |
+/// | `CLOCK_MONOTONIC`, its raw and coarse forms, and `CLOCK_BOOTTIME` | follows | unaffected |
+/// | a wall-clock deadline of a condition variable, semaphore, mutex or other futex, of a sleep, or of a timerfd | follows | follows |
+/// | their other time-outs, and those of `epoll_wait`, `poll`, `select`, `sigtimedwait`, `semtimedop` and `io_getevents` | follows | unaffected |
+/// | a timerfd with `TFD_TIMER_CANCEL_ON_SET` | follows | a jump cancels it for the threads that exist then; a strobe does so once, and warns |
+/// | the interval of a timerfd with a wall-clock deadline | warns | warns |
+/// | a deadline of a POSIX timer, message queue, priority-inheriting mutex, `futex_wait` or `futex_waitv`; `adjtimex`; `CLOCK_REALTIME_ALARM` | warns | warns if it is on the wall clock |
+/// | a running `alarm`, `setitimer` or relative POSIX timer; a wait with `SO_RCVTIMEO` or `SO_SNDTIMEO` | warns | unaffected |
+/// | io_uring, whose time-outs `peer` cannot see | warns | the true time |
+/// | a timerfd with a wall-clock deadline, after its first descriptor is closed | is not moved | is not moved |
+/// | the times of files and packets, TCP's timers, `/proc/uptime`, and the processor's cycle counter | the true time | the true time |
+///
+/// What warns keeps the true time. These warnings are of the kind [`Warning::Clock`](crate::Warning::Clock), and none
+/// appears before the first change. A change that no process has noticed by the end of the test, through a read or a
+/// timer, gives a [`Warning::Fault`](crate::Warning::Fault).
+///
+/// A call that sets or adjusts the time fails with `EPERM` even for root, so that no fault reaches the machine.
+///
+/// # Errors
+/// Each change fails with `is_bad_option` if the peer does not have the option `clock`, or if the clock would leave the
+/// years 1970 to 2199.
+///
+/// It also fails, and names the process, if a process of the peer has not got this clock. That happens to a 32-bit
+/// program, to an executable that is not readable, in a time namespace, and under a debugger or `strace`. A process that
+/// is not dumpable misses the clock in its wall-clock deadlines and in the programs that it starts. The error repeats
+/// until the peer restarts, and the test also warns.
+#[derive(Clone, Debug)]
+pub struct Clock(pub(crate) Peer);
+
+impl Clock {
+    /// Lets this time pass at once, on the wall clock and on the monotonic clocks. The sleeps and time-outs that are then
+    /// due end, and the others end that much earlier. A periodic task wakes only once; see [`run_for`](Self::run_for).
+    /// [`Clocks`] does this for several peers. Nothing undoes a skip.
+    ///
+    /// Before and after the skip, this waits until all threads of the peer sleep, so a timer that a request has just
+    /// started counts, and the work of an expired one is usually done. Each of these waits ends after 100 ms of the
+    /// peer's processor time, or after 5 s, as with a delayed sync.
+    ///
+    /// A thread that is still running at the skip gets one spurious wake-up, or
+    /// `EINTR`, from its next wait for an event, so that it reads the clock again. Its next relative sleep or timerfd
+    /// takes its whole time.
+    ///
+    /// The time-outs of requests that are under way expire, too. Those of the test itself do not.
+    #[doc(alias("fast_forward", "sleep", "elapse"))]
+    pub async fn skip(&self, by: Duration) -> Result<(), Error> {
+        Clocks::of([&self.0]).skip(by).await
+    }
+
+    /// Like [`skip`](Self::skip), but in steps from one timer to the next, so that an interval ticks each time.
+    ///
+    /// The real time of the steps counts as a part of `time`. An interval that is shorter than a 4,000th of `time`, which
+    /// is 0.9 s of an hour, may tick only once in each such part. It can delay the other timers of its thread by as much.
+    /// While a thread does not rest, time passes in such parts.
+    ///
+    /// After the peer has sent data over TCP, a step waits up to 100 ms for a reply, but at most its share of 20 s for the
+    /// whole run. Time runs past a slower reply, and past one over UDP or a Unix socket, unless a peer of the same
+    /// [`Clocks`] is at work on it. Dropping the future ends the run after the present step.
+    pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
+        Clocks::of([&self.0]).run_for(time).await
+    }
+
+    /// Makes the wall clock jump forward. This expires nothing that uses `Instant`; [`skip`](Self::skip) does.
+    #[doc(alias("jump", "skew", "bump"))]
+    pub async fn advance(&self, by: Duration) -> Result<(), Error> {
+        self.inject("advance", ClockFault::Advance(by))
+    }
+
+    /// Makes the wall clock jump backward.
+    pub async fn set_back(&self, by: Duration) -> Result<(), Error> {
+        self.inject("set_back", ClockFault::SetBack(by))
+    }
+
+    /// Lets the clock run at `rate` times its true speed from now on, without a jump. At 1.05, it gains 3 s in a minute.
+    /// The rate is between 0.001 and 1,000, and replaces the previous one.
+    pub async fn drift(&self, rate: f64) -> Result<(), Error> {
+        self.inject("drift", ClockFault::Drift(rate))
+    }
+
+    /// Makes the clock jump forward by `by` now, back after `period`, forward after another `period`, and so on. This
+    /// replaces the previous strobe. The period must not be zero.
+    pub async fn strobe(&self, by: Duration, period: Duration) -> Result<(), Error> {
+        self.inject("strobe", ClockFault::Strobe { by, period })
+    }
+
+    /// Ends all faults of the wall clock, which jumps to the true time plus the skipped time. It does so even if it
+    /// reports a process that has missed the clock.
+    pub async fn heal(&self) -> Result<(), Error> {
+        self.device("heal")?.heal().map_err(|error| error.on(self.0.node()))
+    }
+
+    /// Returns the time that the peer would read now. Without the option `clock`, that is the time of this machine.
+    pub fn now(&self) -> SystemTime {
+        self.0.handle.launch_spec().clock.as_ref().map_or_else(SystemTime::now, |clock| clock.now())
+    }
+
+    fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error> {
+        self.device(operation)?.inject(operation, fault).map_err(|error| error.on(self.0.node()))
+    }
+
+    #[doc(hidden)]
+    pub fn device(&self, operation: &str) -> Result<&Arc<dyn WallClock>, Error> {
+        self.0.handle.launch_spec().clock.as_ref().ok_or_else(|| {
+            Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own").on(self.0.node()).hint(
+                "for the test's `nodes` and `peer::servers`, add `clocks` to `#[peer_test]`; for another peer, add \
+                     `clock: true` to `ct_peer!`",
+            )
+        })
+    }
+}
+
+/// The clocks of several peers, on which time passes at once: after one peer has read the new time, no other reads the
+/// old one. Needs the feature `faults`. OTP has no such type.
+///
+/// ```no_run
+/// use peer::prelude::*;
+/// #[peer_test(nodes = 3, clocks)]
+/// async fn an_hour_later(nodes: Nodes) -> peer::Result {
+///     peer::Clocks::of(&nodes).skip(Duration::from_secs(3600)).await?;
+///     peer::Clocks::of([&nodes[0], &nodes[2]]).run_for(Duration::from_secs(60)).await?;
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+///
+/// # Errors
+/// Those of [`Clock`], or `is_bad_option` if there is no peer. No clock moves then.
+#[derive(Clone, Debug)]
+pub struct Clocks(Vec<Clock>);
+
+impl Clocks {
+    /// Selects the clocks of these peers. A peer that is listed twice counts once.
+    pub fn of<'a>(peers: impl IntoIterator<Item = &'a Peer>) -> Self {
+        Self(peers.into_iter().cloned().map(Clock).collect())
+    }
+
+    /// Like [`Clock::skip`], for all these peers.
+    pub async fn skip(&self, by: Duration) -> Result<(), Error> {
+        self.pass(Passage { time: by, is_stepped: false }).await
+    }
+
+    /// Like [`Clock::run_for`]. Each step leads to the next timer of any of these peers.
+    pub async fn run_for(&self, time: Duration) -> Result<(), Error> {
+        self.pass(Passage { time, is_stepped: true }).await
+    }
+
+    async fn pass(&self, passage: Passage) -> Result<(), Error> {
+        let all = self.devices(passage)?;
+        let empty = || Error::new(ErrorKind::BadOption, passage.operation(), "the list of peers is empty");
+        all.first().ok_or_else(empty)?.skip(all.clone(), passage).await
+    }
+
+    /// Fails unless this time can pass on each clock.
+    #[doc(hidden)]
+    pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn WallClock>>, Error> {
+        let checked = |clock: &Clock| {
+            let device = clock.device(passage.operation())?;
+            device.check_skip(passage).map(|()| Arc::clone(device)).map_err(|error| error.on(clock.0.node()))
+        };
+        let (mut all, mut seen) = (self.0.iter().map(checked).collect::<Result<Vec<_>, _>>()?, HashSet::new());
+        all.retain(|device| seen.insert(Arc::as_ptr(device).addr()));
+        Ok(all)
+    }
+}

@@ -1,0 +1,399 @@
+//! Stops, kills, signals, pauses and resumes the process of a peer.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, io};
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{self, PAUSED};
+use peer_node::diag::error::{Error, ErrorKind};
+use rustix::io::Errno;
+
+use super::peer::Peer;
+use crate::options::Signal;
+use crate::state::address;
+use crate::state::handle::Handle;
+use crate::state::incarnation::Incarnation;
+use crate::state::life::Status;
+use crate::state::machine::Request;
+use crate::state::peer_state::PeerState;
+use crate::verdicts::ending::{Cause, Ending};
+use crate::verdicts::observation::Observation;
+
+impl Peer {
+    /// Stops the peer as specified by its option `shutdown`, and waits until the peer is gone: the process has exited,
+    /// and its name and ports are free. Mirrors OTP's `stop/1`, except that OTP does not wait.
+    ///
+    /// With [`Shutdown::Close`](crate::Shutdown::Close) it returns at once. Use [`gone`](Self::gone) to wait.
+    ///
+    /// # Errors
+    /// `is_noproc` if the peer has been stopped, is being stopped, or went down by itself. A crash still fails the
+    /// test, even if the test ignores this error.
+    pub fn stop(&self) -> Stop {
+        let current = self.to_be_ended();
+        Stop(Box::pin(async move {
+            current.observe(Observation::Attempt);
+            let done = current.life.request_stop(Request::Stop(Reason::Stopped));
+            let done = done.map_err(|status| no_process(&current, "stop", status))?;
+            if done.await.is_ok() {
+                return Ok(());
+            }
+            // The process exited for another reason first. Wait on the I/O thread, because the caller may be a
+            // thread-local destructor, in which waiting with tokio panics.
+            let error = io_thread::run(async move { went_down(&current, "stop").await });
+            Err(error.await.unwrap_or_else(|| io_thread_ended("stop")))
+        }))
+    }
+
+    /// Waits until the peer is gone for any reason, and returns that reason. By then the process has exited, and its
+    /// name and ports are free. The wait applies to the current process, so a [`restart`](Self::restart) also completes
+    /// it.
+    ///
+    /// This is the way to expect a crash: a peer that ends by itself does not fail the test that has received the
+    /// reason. [`Crashes`](crate::Crashes) has the exceptions. After [`stop`](Self::stop), the reason is
+    /// `Reason::Stopped`, and [`exit_status`](Self::exit_status) says how the process ended.
+    #[doc(alias = "wait")]
+    pub fn gone(&self) -> impl Future<Output = Reason> + Send + 'static {
+        let current = self.current();
+        async move {
+            let reason = current.life.wait_gone().await;
+            current.observe(Observation::Reason);
+            reason
+        }
+    }
+
+    /// Kills the node's process (SIGKILL), whatever it is doing, and waits until the peer is gone: the process has
+    /// ended, and its name and ports are free. The state is then down for `Reason::Killed(9)`, and calls in flight fail
+    /// with that reason. In OTP, `os:cmd("kill -9 ...")` does this.
+    ///
+    /// A kill does not count as a crash: it fails no test, even with [`PeerDown::Crash`](crate::PeerDown::Crash). With
+    /// [`PeerDown::Continue`](crate::PeerDown::Continue), [`stop`](Self::stop) still succeeds afterwards. `kill` also
+    /// works on a peer that is booting, paused or being stopped. A `stop` in progress then fails, and reports the kill
+    /// as the reason. If the node was started through a prefix such as `ssh`, `kill` kills the prefix process, and the
+    /// node exits when it loses its connection.
+    ///
+    /// If the process has already begun to crash, its exit still counts as a crash. `kill` then waits a few seconds for
+    /// the exit status, and returns an error.
+    ///
+    /// Unlike [`stop`](Self::stop), a kill does not wait until the process is idle. So it can hide a crash that the
+    /// server has not announced yet. Prefer `stop` for cleanup.
+    ///
+    /// # Errors
+    /// `is_noproc` if the peer is already down, or if it exited for another reason before the kill.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// async fn serve() { std::future::pending().await }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!().await?;
+    /// let call = tokio::spawn(peer.call(serve, ()));
+    /// # tokio::task::yield_now().await;
+    /// peer.kill().await?;
+    /// assert_eq!(peer.state(), PeerState::Down(Reason::Killed(9)));
+    /// assert_eq!(call.await?.unwrap_err().down_reason(), Some(&Reason::Killed(9)));
+    /// # Ok(()) }
+    /// ```
+    pub fn kill(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
+        let current = self.to_be_ended();
+        async move {
+            current.observe(Observation::Attempt);
+            check_alive(&current, "kill", true)?;
+            // Run on the I/O thread, because the caller may be a thread-local destructor, in which waiting with tokio
+            // panics.
+            let killed = io_thread::run(async move {
+                if current.kill("kill").await { Ok(()) } else { Err(went_down(&current, "kill").await) }
+            });
+            killed.await.ok_or_else(|| io_thread_ended("kill"))?
+        }
+    }
+
+    /// Simulates a power loss: kills the node as [`kill`](Self::kill) does, and rolls its directory back to the
+    /// contents and file names that the node had synced. [`restart`](Self::restart) starts the node again. Needs the
+    /// feature `faults`. OTP has no such function.
+    ///
+    /// This also works on a node that is already down, because neither an exit nor a kill syncs anything. If the future
+    /// is dropped, the power loss continues.
+    ///
+    /// # Errors
+    /// `is_bad_option` if the peer lacks the option [`disk`](crate::StartOptions::disk); `is_noproc` during a restart.
+    /// If the node's syncs could not be tracked, the error says why, and no file is changed.
+    ///
+    /// ```no_run
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn save() { std::fs::write("vote", "3").unwrap() }
+    /// #[peer_test(nodes = 1, disks)]
+    /// async fn an_unsynced_vote_is_lost(nodes: Nodes) -> peer::Result {
+    ///     nodes[0].call(save, ()).await?;
+    ///     assert_eq!(nodes[0].power_off().await?.bytes(), 1);
+    ///     Ok(())
+    /// }
+    /// # fn main() {}
+    /// ```
+    pub fn power_off(
+        &self,
+    ) -> impl Future<Output = Result<peer_report::facts::disk::loss::PowerLoss, Error>> + Send + use<> {
+        self.disk().power_off(None)
+    }
+
+    /// Returns the disk of the peer, which can hold, delay or fail syncs. Needs the feature `faults`. OTP has no such
+    /// function.
+    ///
+    /// See [`Disk`](crate::Disk) for an example.
+    pub fn disk(&self) -> super::disk::Disk {
+        super::disk::Disk(self.clone())
+    }
+
+    /// Returns the clock of the peer, which can skip, jump and drift. Needs the feature `faults`. OTP has no such
+    /// function.
+    ///
+    /// See [`Clock`](crate::Clock) for an example.
+    pub fn clock(&self) -> super::clock::Clock {
+        super::clock::Clock(self.clone())
+    }
+
+    /// Sends `signal` to the node's process, but not to its children. Does not wait for the signal to take effect: use
+    /// [`gone`](Self::gone) or [`wait_for_line`](Self::wait_for_line) for that. If the node was started through a
+    /// prefix that keeps running, such as `strace`, the signal goes to the node and not to the prefix. A paused peer
+    /// receives the signal after [`resume`](Self::resume). In OTP, `os:cmd("kill ...")` does this.
+    ///
+    /// An exit caused by this signal does not count as a crash: it fails no test, even with
+    /// [`PeerDown::Crash`](crate::PeerDown::Crash). The same holds for an exit status of 128 plus the signal number.
+    /// After `Int`, `Quit` or `Term`, it also holds for exit status 0. If the process catches the signal and exits with
+    /// another status, as a Go program does after `Quit`, that is a crash: await `gone` to expect it.
+    ///
+    /// # Errors
+    /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
+    /// container.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!().await?;
+    /// peer.signal(Signal::Term)?;
+    /// assert_eq!(peer.gone().await, Reason::Killed(15));
+    /// # Ok(()) }
+    /// ```
+    pub fn signal(&self, signal: Signal) -> Result<(), Error> {
+        let ends = matches!(signal, Signal::Int | Signal::Quit | Signal::Term | Signal::Kill);
+        let current = if ends { self.to_be_ended() } else { self.current() };
+        current.observe(Observation::Attempt);
+        check_alive(&current, "signal", true)?;
+        address::check_here(&current, "signal")?;
+        current.console.fault(&format!("`signal` sent {signal}"));
+        current.life.request(Request::Signal(signal));
+        Ok(())
+    }
+
+    /// Pauses the node's process and all its descendants (SIGSTOP), and waits until all of them have stopped. The node
+    /// keeps its connections, files and locks, but does nothing, like a node in a long garbage collection or on an
+    /// overloaded machine. OTP has no such function.
+    ///
+    /// Call [`resume`](Self::resume) to let the peer continue. [`stop`](Self::stop), [`restart`](Self::restart) and the
+    /// end of the scope resume a paused peer first. A peer of a group stays as a test has left it, so resume or restart
+    /// it before that test ends.
+    ///
+    /// The state of the peer does not change, and reports show it as `running, paused`. Calls to a paused peer time out
+    /// as usual, and run after `resume`. The `wait_boot` timer keeps running. Missed heartbeats do not take a paused
+    /// peer down. Pausing a paused peer is not an error.
+    ///
+    /// # Errors
+    /// `is_noproc` if the peer is down, is being stopped, or goes down; `is_timeout` if a descendant process does not
+    /// stop within 5 s, in which case all processes are resumed; `is_bad_option` if the option `exec` starts the peer
+    /// over `ssh` or in a container.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # use std::time::Duration;
+    /// #[remote]
+    /// fn ping() -> u32 { 1 }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!().await?;
+    /// peer.pause().await?;
+    /// let error = peer.call(ping, ()).timeout(Duration::from_millis(50)).await.unwrap_err();
+    /// assert!(error.is_timeout() && error.to_string().contains("paused"));
+    /// peer.resume().await?;
+    /// assert_eq!(peer.call(ping, ()).await?, 1);
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn pause(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
+        change(self.current(), true)
+    }
+
+    /// Resumes a paused peer (SIGCONT). Has no effect on a peer that is not paused. OTP has no such function.
+    ///
+    /// As after any SIGSTOP, a system call with a time-out may then fail with `EINTR` in the peer.
+    ///
+    /// # Errors
+    /// `is_noproc` if the peer is down, is being stopped, or goes down.
+    pub fn resume(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
+        change(self.current(), false)
+    }
+
+    /// Returns the current process, after its scope has learned that the caller will end it.
+    fn to_be_ended(&self) -> Arc<Incarnation> {
+        let current = self.current();
+        self.handle.launch_spec().owner.before_end(&current);
+        current
+    }
+}
+
+/// Builds the error that `operation` returns when the peer is down or stopping.
+fn no_process(peer: &Incarnation, operation: &str, status: Status) -> Error {
+    let (reason, what) = match status.state {
+        PeerState::Down(reason) => {
+            (Some(reason.clone()), format!("the node is already down: {}", peer.explain(&reason)))
+        }
+        _ => (None, "the node is already stopping; call `gone()` to wait until the node is down".to_owned()),
+    };
+    peer.error(ErrorKind::NoProcess(reason), operation, what)
+}
+
+/// Fails with an error for `operation` if the peer is down. Unless `may_end` is true, also fails if the peer is being
+/// stopped.
+fn check_alive(peer: &Incarnation, operation: &str, may_end: bool) -> Result<(), Error> {
+    let status = peer.life.status();
+    if matches!(status.state, PeerState::Down(_)) || status.is_stopping && !may_end {
+        return Err(no_process(peer, operation, status));
+    }
+    Ok(())
+}
+
+/// Waits until the peer is gone, and returns the error for an `operation` that failed because the peer went down.
+async fn went_down(peer: &Incarnation, operation: &str) -> Error {
+    let (reason, ending) = (peer.life.wait_gone().await, peer.life.ending.get());
+    let by = match ending.map(Ending::cause) {
+        _ if ending.is_some_and(Ending::is_by_kill) => "was killed",
+        Some(Cause::Requested | Cause::FailedStop | Cause::UnusualStop) => "was ended",
+        _ => "went down by itself",
+    };
+    let what = format!("the node {by} first: {}", peer.explain(&reason));
+    peer.error(ErrorKind::NoProcess(Some(reason)), operation, what)
+}
+
+pub(super) fn io_thread_ended(operation: &str) -> Error {
+    Error::new(ErrorKind::Io, operation, "the I/O thread has finished")
+}
+
+async fn change(current: Arc<Incarnation>, pauses: bool) -> Result<(), Error> {
+    let operation = if pauses { "pause" } else { "resume" };
+    // Run on the I/O thread. That thread provides the timers, and continues the operation even if this future is
+    // dropped.
+    let changed = io_thread::run(async move {
+        check_alive(&current, operation, false)?;
+        // First wait until earlier requests are delivered, and check that the process is not crashing. A pause must not
+        // overtake an earlier signal, or suspend a process that has begun to crash.
+        if !current.life.confirm().await {
+            return Err(went_down(&current, operation).await);
+        }
+        let changed = {
+            let _turn = current.pause.turn.lock().await;
+            // Check again under the lock, because a stop may have begun in the meantime. A stop that begins after this
+            // check undoes the pause itself.
+            check_alive(&current, operation, false)?;
+            address::check_here(&current, operation)?;
+            // Only SIGKILL ends a paused process. Any other end shows that it has resumed.
+            let resumes = !pauses && current.pause.is_paused();
+            let has_run = |reason| {
+                matches!(reason, Reason::Exited(_) | Reason::Killed(_)) && reason != Reason::Killed(libc::SIGKILL)
+            };
+            let signal = async {
+                if pauses {
+                    current.pause.begin(&current.process).await
+                } else {
+                    current.pause.end(&current.process).await
+                }
+            };
+            tokio::select! {
+                biased;
+                reason = current.process.ended() => (resumes && has_run(reason)).then_some(Ok(())),
+                _ = current.life.wait_gone() => None,
+                changed = signal => Some(changed),
+            }
+        };
+        match changed {
+            Some(Ok(())) => {
+                current.console.fault(if pauses { "paused by `pause`" } else { "resumed by `resume`" });
+                Ok(())
+            }
+            Some(Err(error)) => {
+                let (kind, what) = describe(&error);
+                Err(current.error(kind, operation, what))
+            }
+            None => Err(went_down(&current, operation).await),
+        }
+    });
+    changed.await.ok_or_else(|| io_thread_ended(operation))?
+}
+
+impl Handle {
+    /// Pauses the process for `time`, without a note in its output. Does nothing if it is paused already or is going down.
+    /// A `pause` or a stop waits until that time is over.
+    pub async fn withhold_processor(&self, time: Duration) -> Result<(), Error> {
+        const OPERATION: &str = "slow";
+        let current = self.current();
+        let withheld = io_thread::run(async move {
+            let _turn = current.pause.turn.lock().await;
+            if current.pause.is_paused() || check_alive(&current, OPERATION, false).is_err() {
+                return Ok(());
+            }
+            address::check_here(&current, OPERATION)?;
+            let cycle = async {
+                current.pause.begin(&current.process).await?;
+                io_thread::sleep(time).await;
+                current.pause.end(&current.process).await
+            };
+            tokio::select! {
+                biased;
+                _ = current.process.ended() => Ok(()),
+                result = cycle => result.map_err(|error| {
+                    let (kind, what) = describe(&error);
+                    current.error(kind, OPERATION, what)
+                }),
+            }
+        });
+        withheld.await.ok_or_else(|| io_thread_ended(OPERATION))?
+    }
+}
+
+fn describe(error: &io::Error) -> (ErrorKind, String) {
+    match error.raw_os_error().map(Errno::from_raw_os_error) {
+        Some(Errno::TIMEDOUT) => (
+            ErrorKind::Timeout,
+            format!("one of the peer's processes did not pause within {}", timeouts::display(PAUSED)),
+        ),
+        Some(Errno::PERM) => (ErrorKind::Io, "another user owns one of the peer's processes".to_owned()),
+        _ if error.kind() == io::ErrorKind::TimedOut => (ErrorKind::Timeout, error.to_string()),
+        _ => (ErrorKind::Io, error.to_string()),
+    }
+}
+
+/// The `'static` future that [`Peer::stop`] returns. Awaiting it stops the peer.
+///
+/// ```
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let stop: peer::Stop = peer::ct_peer!().await?.stop();
+/// stop.await?;
+/// # Ok(()) }
+/// ```
+#[must_use = "a peer does not stop until this is awaited"]
+pub struct Stop(Pin<Box<dyn Future<Output = Result<(), Error>> + Send>>);
+
+impl Future for Stop {
+    type Output = Result<(), Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        self.0.as_mut().poll(cx)
+    }
+}
+
+impl fmt::Debug for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Stop").finish_non_exhaustive()
+    }
+}

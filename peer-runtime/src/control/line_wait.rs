@@ -1,0 +1,281 @@
+//! Waits for a peer to print a line.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::{CALL, Deadline, display};
+use peer_node::diag::error::{Error, ErrorKind};
+
+use crate::output::journal::Loss;
+use crate::output::line::Line;
+use crate::output::line_reader::{LineReader, Next};
+use crate::state::incarnation::Incarnation;
+use crate::state::peer_state::PeerState;
+use crate::verdicts::observation::Observation;
+
+/// The pattern for [`Peer::wait_for_line`](crate::Peer::wait_for_line): either a string that the line must contain, or
+/// a closure that returns `true` for the line.
+///
+/// Each line is first matched with its colour codes removed. If the pattern is a string or a closure that captures
+/// nothing, the raw line is tried next. Such a pattern can therefore search for an escape sequence. But a negation such
+/// as `!line.contains("term=0")` can match a coloured line by mistake: capture the text in the closure, or turn the
+/// colours off.
+///
+/// ```
+/// use peer::LinePattern;
+/// let patterns = [LinePattern::from("ready"), LinePattern::from(|line: &str| line.ends_with(":7000"))];
+/// # drop(patterns);
+/// ```
+pub struct LinePattern {
+    matches: Box<dyn FnMut(&str) -> bool + Send>,
+    /// How error messages describe the expected line.
+    name: String,
+    /// Whether `matches` may be called twice for the same line. False for a closure with state, which might be counting
+    /// lines.
+    is_stateless: bool,
+    /// The length of the search string, or 0 if the pattern is a closure.
+    length: usize,
+    /// For each stream, the tail of the previous piece of a very long line. A match may begin in that tail.
+    begun: [Vec<u8>; 2],
+}
+
+impl LinePattern {
+    fn accepts(&mut self, line: &Line) -> bool {
+        self.accepts_alone(line) || self.spans_pieces(line)
+    }
+
+    /// Whether a match begins in the previous piece of a very long line and ends in the piece `line`.
+    fn spans_pieces(&mut self, line: &Line) -> bool {
+        let (bytes, begun) = (line.bytes(), &mut self.begun[usize::from(line.is_stderr())]);
+        let mut seam = std::mem::take(begun);
+        if bytes.last() != Some(&b'\n') {
+            begun.extend_from_slice(&bytes[bytes.len().saturating_sub(self.length)..]);
+        }
+        if seam.is_empty() {
+            return false;
+        }
+        seam.extend(bytes.iter().take(self.length));
+        self.accepts_alone(&Line::new(seam, line.time(), line.is_stderr()))
+    }
+
+    fn accepts_alone(&mut self, line: &Line) -> bool {
+        if !line.text().contains('\x1b') {
+            return (self.matches)(line.text());
+        }
+        (self.matches)(&line.plain_text()) || (self.is_stateless && (self.matches)(line.text()))
+    }
+}
+
+impl From<String> for LinePattern {
+    fn from(text: String) -> Self {
+        let (name, length) = (format!("a line that contains {text:?}"), text.len());
+        let matches = Box::new(move |line: &str| line.contains(&text));
+        Self { matches, name, is_stateless: true, length, begun: Default::default() }
+    }
+}
+
+impl From<&str> for LinePattern {
+    fn from(text: &str) -> Self {
+        text.to_owned().into()
+    }
+}
+
+impl From<&String> for LinePattern {
+    fn from(text: &String) -> Self {
+        text.clone().into()
+    }
+}
+
+impl<F: FnMut(&str) -> bool + Send + 'static> From<F> for LinePattern {
+    fn from(matches: F) -> Self {
+        Self {
+            matches: Box::new(matches),
+            name: "a line that the closure accepts".to_owned(),
+            is_stateless: size_of::<F>() == 0,
+            length: 0,
+            begun: Default::default(),
+        }
+    }
+}
+
+impl fmt::Debug for LinePattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("LinePattern").field(&self.name).finish()
+    }
+}
+
+/// A `'static` future that waits for a line of a peer's output.
+///
+/// [`Peer::next_line`](crate::Peer::next_line) and [`Peer::wait_for_line`](crate::Peer::wait_for_line) return this
+/// future. It waits 5 s, unless [`timeout`](Self::timeout) sets another limit.
+///
+/// The time limit is for the peer: the wait searches all that the peer has printed in time, however long that takes. An
+/// incomplete line, such as the prompt `Name: `, is returned only once it is complete or the peer is down. To see it
+/// earlier, poll [`Peer::output`](crate::Peer::output).
+///
+/// ```
+/// use peer::prelude::*;
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let cat = ct_peer!({ program: "cat", input: Input::Fed }).await?;
+/// let echoed: peer::LineWait = cat.wait_for_line("two");
+/// cat.input("one\ntwo\n")?;
+/// assert_eq!(echoed.timeout(Duration::from_secs(30)).await?, "two");
+/// # cat.stop().await?; Ok(()) }
+/// ```
+#[must_use = "waiting for a line does nothing unless you `.await` it"]
+pub struct LineWait {
+    peer: Arc<Incarnation>,
+    reader: Arc<Mutex<LineReader>>,
+    /// `None` accepts any line.
+    pattern: Option<LinePattern>,
+    timeout: Duration,
+    /// The wait in progress, created by the first poll.
+    running: Option<RunningWait>,
+}
+
+type RunningWait = Pin<Box<dyn Future<Output = Result<Line, Error>> + Send>>;
+
+impl LineWait {
+    pub(crate) fn new(peer: Arc<Incarnation>, reader: Arc<Mutex<LineReader>>, pattern: Option<LinePattern>) -> Self {
+        peer.observe(Observation::Output);
+        Self { peer, reader, pattern, timeout: CALL, running: None }
+    }
+
+    /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// Skips what the peer has printed so far. Use it for a line that the peer prints more than once.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let cat = ct_peer!({ program: "cat", input: Input::Fed }).await?;
+    /// for request in ["get 1\n", "get 2\n"] {
+    ///     let served = cat.wait_for_line("get").from_now();
+    ///     cat.input(request)?;
+    ///     assert_eq!(served.await?, request.trim_end());
+    /// }
+    /// # cat.stop().await?; Ok(()) }
+    /// ```
+    pub fn from_now(self) -> Self {
+        *self.reader.lock() = self.peer.console.reader_at_end();
+        self
+    }
+}
+
+/// Why a wait ended without finding a matching line.
+enum Miss {
+    Lost(Loss),
+    Down(Reason),
+    TimedOut,
+}
+
+/// Searches the output that has arrived so far. The reader keeps its position if the future is dropped.
+async fn search(
+    peer: &Incarnation,
+    reader: &Mutex<LineReader>,
+    pattern: &mut Option<LinePattern>,
+) -> Option<Result<Line, Miss>> {
+    // Read the state first and the end position second. If the state is `Down`, the end position is then final, and no
+    // output is missed.
+    let (state, end) = (peer.life.state(), peer.console.end());
+    let is_complete = matches!(state, PeerState::Down(_));
+    loop {
+        let next = reader.lock().next(peer.console.journal(), end, is_complete);
+        match next {
+            Next::Line(line) if pattern.as_mut().is_none_or(|pattern| pattern.accepts(&line)) => return Some(Ok(line)),
+            Next::Line(_) => {}
+            // Yield, so that a long search does not block the test's other tasks.
+            Next::More => yield_now().await,
+            Next::Lost(loss) => return Some(Err(Miss::Lost(loss))),
+            Next::End => return if let PeerState::Down(reason) = state { Some(Err(Miss::Down(reason))) } else { None },
+        }
+    }
+}
+
+/// Lets the executor run other tasks. `tokio::task::yield_now` would hang if it were polled by another executor that is
+/// blocking a tokio thread.
+pub(crate) async fn yield_now() {
+    let mut has_yielded = false;
+    let once = std::future::poll_fn(|cx| {
+        if std::mem::replace(&mut has_yielded, true) {
+            return Poll::Ready(());
+        }
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    });
+    once.await;
+}
+
+async fn wait(
+    peer: Arc<Incarnation>,
+    reader: Arc<Mutex<LineReader>>,
+    mut pattern: Option<LinePattern>,
+    timeout: Duration,
+) -> Result<Line, Error> {
+    let look = async {
+        loop {
+            // Register for the notification before reading the output, so that no new output is missed.
+            let printed = peer.console.printed.notified();
+            match search(&peer, &reader, &mut pattern).await {
+                Some(found) => return found,
+                None => printed.await,
+            }
+        }
+    };
+    let found = match io_thread::within(Deadline::of_user(timeout), look).await {
+        Some(found) => found,
+        // The time limit is for the peer to print the line, not for the search to find it. So finish searching the
+        // output that has arrived, however long that takes.
+        None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(Miss::TimedOut)),
+    };
+    let operation = |pattern: &Option<LinePattern>| {
+        format!("waiting for {}", pattern.as_ref().map_or("the next line", |pattern| &pattern.name))
+    };
+    let (kind, what) = match found {
+        Ok(line) => return Ok(line),
+        Err(Miss::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
+        Err(Miss::Down(reason)) => {
+            peer.observe(Observation::Error);
+            let what = format!("the node went down first: {}", peer.explain(&reason));
+            (ErrorKind::NoProcess(Some(reason)), what)
+        }
+        Err(Miss::TimedOut) => {
+            (ErrorKind::Timeout, format!("the node did not print such a line within {}", display(timeout)))
+        }
+    };
+    let unfinished = reader.lock().unfinished();
+    let is_unfinished = unfinished.iter().any(|line| pattern.as_mut().is_none_or(|pattern| pattern.accepts(line)));
+    let error = peer.error(kind, operation(&pattern), what);
+    Err(if is_unfinished {
+        error.hint("the node has printed the text, but no line break yet: poll `output()` with `eventually`")
+    } else {
+        error
+    })
+}
+
+impl Future for LineWait {
+    type Output = Result<Line, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { peer, reader, pattern, timeout, running } = &mut *self;
+        let start = || Box::pin(wait(Arc::clone(peer), Arc::clone(reader), pattern.take(), *timeout)) as _;
+        running.get_or_insert_with(start).as_mut().poll(cx)
+    }
+}
+
+impl fmt::Debug for LineWait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("LineWait").field("pattern", &self.pattern).finish_non_exhaustive()
+    }
+}

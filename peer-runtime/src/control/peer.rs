@@ -1,0 +1,546 @@
+//! The handle with which a test calls, reads and controls a peer.
+
+use std::ffi::OsString;
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+use std::process::ExitStatus;
+use std::sync::{Arc, Weak};
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_node::api::barrier::Barrier;
+use peer_node::api::codec::{self, Encoding};
+use peer_node::api::mailbox::Recipient;
+use peer_node::diag::error::Error;
+use peer_node::protocol::registry::RemoteFn;
+use peer_node::protocol::wire::message::Function;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::line_wait::{LinePattern, LineWait};
+use crate::calls::call::Call;
+use crate::calls::send;
+use crate::link::call_name::CallName;
+use crate::options::StartOptions;
+use crate::output::journal::Loss;
+use crate::output::line::Line;
+use crate::state::address;
+use crate::state::handle::Handle;
+use crate::state::incarnation::Incarnation;
+use crate::state::peer_state::PeerState;
+use crate::verdicts::observation::Observation;
+
+/// A handle to a peer. Clones refer to the same peer, and dropping them does not stop it.
+///
+/// The methods of this type correspond to the functions of OTP's `peer` module, which take the peer as their first
+/// argument.
+///
+/// ```
+/// use peer::prelude::*;
+/// #[remote]
+/// fn sum(values: Vec<u64>) -> u64 { values.iter().sum() }
+/// # #[tokio::main] async fn main() -> peer::Result {
+/// let peer: Peer = ct_peer!().await?;
+/// assert_eq!(peer.call(sum, (vec![1, 2, 3],)).await?, 6);
+/// peer.stop().await?;
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Peer {
+    // The other crates reach the methods of `Handle` through this field. As methods of `Peer`, they would hide those of
+    // users' extension traits.
+    #[doc(hidden)]
+    pub handle: Arc<Handle>,
+}
+
+impl Peer {
+    /// Calls `function` on the node and returns its result. Mirrors OTP's `call/4,5`.
+    ///
+    /// The arguments are encoded at once, and sent when the returned future is first polled. It waits 5 s for the
+    /// result, unless [`Call::timeout`] sets another limit. Calls run concurrently, in no particular order.
+    ///
+    /// # Errors
+    /// - `is_panic` if the function panicked, with the message, source location and backtrace
+    /// - `is_undef` if the function has no `#[remote]`, or if the node runs another build: use [`apply`](Self::apply)
+    /// - `is_returned` if the function returned the error of a [`peer::Result`](crate::Result)
+    /// - `is_timeout` if the result took too long
+    /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during the call
+    /// - `is_too_large` if the arguments or the result exceed `frame_limit`
+    #[doc(alias("rpc", "erpc"))]
+    pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
+    where
+        F: RemoteFn<A, M>,
+    {
+        self.call_as(CallName::of(std::any::type_name::<F>()), function, args)
+    }
+
+    /// Like [`call`](Self::call), but `shown` replaces the function's name in reports.
+    #[doc(hidden)]
+    pub fn call_as<F, A, M>(&self, shown: CallName, function: F, args: A) -> Call<F::Output>
+    where
+        F: RemoteFn<A, M>,
+    {
+        // Only the type name of `function` is needed, not its value.
+        let _ = function;
+        let current = self.current();
+        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
+        Call::new(current, shown, frame, codec::from_postcard)
+    }
+
+    /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
+    /// The parameters mirror OTP's `call/4,5`.
+    ///
+    /// The compiler must be able to infer the result type `R`. For a function that returns nothing, write `let () =
+    /// ...`.
+    ///
+    /// `module` is the whole path, such as `"kv::store"` for `src/store.rs` of the crate `kv`. An executable contains
+    /// the `#[remote]` functions of every crate that it uses. If `main.rs` uses nothing from your library, add
+    /// `use mydb as _;` to it.
+    ///
+    /// Arguments and results are encoded with their field names, so that the two builds may differ. Each byte of a
+    /// `Vec<u8>` is encoded separately, whereas [`call`](Self::call) copies it as a whole, also inside other types.
+    /// Mark a large `Vec<u8>` with the crate `serde_bytes`.
+    ///
+    /// # Errors
+    /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
+    /// shows the signatures of both the caller and the function. Arguments are encoded as MessagePack, which does not
+    /// distinguish `Some(None)` from `None`.
+    ///
+    /// For an Erlang or Elixir node, the arguments and the result are Erlang terms. If the function raises an
+    /// exception, the error's `exception` method returns it.
+    ///
+    /// ```
+    /// # mod admin { #[peer::remote] pub fn rows(table: String) -> usize { table.len() } }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let module = module_path!();
+    /// let peer = peer::ct_peer!().await?;
+    /// let rows: usize = peer.apply(&format!("{module}::admin"), "rows", ("users",)).await?;
+    /// assert_eq!(rows, 5);
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn apply<R, A>(&self, module: &str, name: &str, args: A) -> Call<R>
+    where
+        A: Serialize,
+        R: DeserializeOwned,
+    {
+        let signature = format!("{name}{} -> {}", std::any::type_name::<A>(), std::any::type_name::<R>());
+        let function = Function::Named { module, name, signature: &signature };
+        let current = self.current();
+        let frame = send::named_call(&current, function, &args);
+        let decode = match send::names_encoding(&current) {
+            Encoding::Term => peer_node::term::decode,
+            _ => codec::from_message_pack,
+        };
+        Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode)
+    }
+
+    /// Calls a function in an Erlang node by module and name, without waiting for the result.
+    ///
+    /// Needs the feature `erlang`.
+    ///
+    /// Mirrors OTP's `cast/4`.
+    ///
+    /// ```no_run
+    /// use peer::erlang::Erlang;
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let node = ct_peer!({ erlang: Erlang::new() }).await?;
+    /// node.apply_cast("erlang", "halt", (3,));
+    /// assert_eq!(node.gone().await, Reason::Exited(3));
+    /// # Ok(()) }
+    /// ```
+    #[cfg(feature = "erlang")]
+    pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
+        let current = self.current();
+        send::note_failure(
+            &current,
+            send::cast_named(&current, Function::Named { module, name, signature: "" }, &args),
+        );
+    }
+
+    /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the node was started with
+    /// [`Erlang::elixir`](crate::public::erlang::Erlang::elixir), and Erlang otherwise.
+    ///
+    /// Needs the feature `erlang`.
+    ///
+    /// # Errors
+    /// `is_badarg` if the code is not valid; an error with an [`exception`](Error::exception) if the code raises an
+    /// exception; `is_timeout` if the evaluation takes too long.
+    ///
+    /// ```no_run
+    /// use peer::erlang::Erlang;
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let node = ct_peer!({ erlang: Erlang::new().elixir() }).await?;
+    /// assert_eq!(node.eval::<u32>("Enum.sum(1..4)").await?, 10);
+    /// # node.stop().await?; Ok(()) }
+    /// ```
+    #[cfg(feature = "erlang")]
+    pub fn eval<R: DeserializeOwned>(&self, code: impl Into<String>) -> crate::erlang::Eval<R> {
+        crate::erlang::Eval::new(self.current(), code.into())
+    }
+
+    /// Calls `function` on the node without waiting for the result. Any error is shown on the console. Mirrors OTP's
+    /// `cast/4`.
+    ///
+    /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a cast among the running
+    /// calls.
+    pub fn cast<F, A, M>(&self, function: F, args: A)
+    where
+        F: RemoteFn<A, M>,
+    {
+        let _ = function;
+        let current = self.current();
+        send::note_failure(&current, send::cast(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out)));
+    }
+
+    /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one mailbox arrive in
+    /// order. If a message cannot be sent, the console shows why. Mirrors OTP's `send/3`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// async fn next() -> Option<String> { mailbox::<String>("inbox").recv().await.ok() }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!().await?;
+    /// peer.send("inbox", "hello".to_owned());
+    /// assert_eq!(peer.call(next, ()).await?.as_deref(), Some("hello"));
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
+        let current = self.current();
+        send::note_failure(&current, send::message(&current, to.into().0, &message));
+    }
+
+    /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the scope's barriers.
+    /// Use this method in tests that share the nodes of a group, and in nodes that have peers of their own.
+    ///
+    /// By default, the barriers of a test group wait only for the group's nodes and not for the origin, because several
+    /// tests may share those nodes. The origin does take part if all participants use [`Barrier::parties`], with a
+    /// number that includes this test.
+    pub fn barrier(&self, name: &str) -> Barrier {
+        Barrier::new(name, Ok(self.handle.launch_spec().owner.clone()))
+    }
+
+    /// Returns the state of the peer, without waiting. Mirrors OTP's `get_state/1`.
+    ///
+    /// To expect a crash, await [`gone`](Self::gone) instead. If this method returns `Down`, the test also counts as
+    /// having noticed the crash, and the crash no longer fails the test. To log the state without that effect, print
+    /// the `Peer` with `{:?}`.
+    #[doc(alias = "get_state")]
+    pub fn state(&self) -> PeerState {
+        let current = self.current();
+        let state = current.life.state();
+        if matches!(state, PeerState::Down(_)) {
+            current.observe(Observation::State);
+        }
+        state
+    }
+
+    /// Returns the full name of the node, `name@host`. If a wrapper command such as `ssh` starts the node, the host is
+    /// `nohost` until the node has started. For a distributed Erlang node, this is its name in the cluster.
+    pub fn node(&self) -> String {
+        self.current().identity.node()
+    }
+
+    /// Returns the IP address at which the test and other nodes can reach this peer. This is 127.0.0.1 for a peer on
+    /// this machine, and an address of the peer's host if the option [`on`](StartOptions::on) or `PEER_PLACEMENT` is
+    /// set. [`Host`](crate::Host#addresses) lists the address for each kind of host.
+    ///
+    /// The node gets the same address from [`node::ip`](crate::node::ip). To choose a different address, set the
+    /// variable `PEER_IP`, either in the option `env` or on the host. Set this variable if the option `exec` starts the
+    /// node through a wrapper command such as `ssh`, because the origin does not know the host of such a node.
+    pub fn ip(&self) -> IpAddr {
+        address::ip(&self.current())
+    }
+
+    /// Returns the socket address that combines this peer's [`ip`](Self::ip) with `port`.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::ct_peer!().await?;
+    /// assert_eq!(peer.addr(7000).to_string(), "127.0.0.1:7000");
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn addr(&self, port: u16) -> SocketAddr {
+        SocketAddr::new(self.ip(), port)
+    }
+
+    /// Returns the name of the node, the part before `@`.
+    pub fn name(&self) -> &str {
+        &self.handle.launch_spec().name
+    }
+
+    /// Returns the peer's directory. This is the directory that [`priv_dir`](crate::priv_dir) returns inside the peer,
+    /// and the peer's working directory if [`own_dir`](StartOptions::own_dir) is set. The path is short enough to hold
+    /// a Unix socket with a 20-byte file name.
+    ///
+    /// # Errors
+    /// Fails if the peer runs on another host, if its scope has ended, or if the directory cannot be created.
+    ///
+    /// ```
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = peer::ct_peer!().await?;
+    /// std::os::unix::net::UnixListener::bind(peer.priv_dir()?.join("admin.sock"))?;
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn priv_dir(&self) -> Result<std::path::PathBuf, Error> {
+        if let Some(host) = address::other_host(&self.current()) {
+            let what = format!("the node's directory is on {host}; call `peer::priv_dir()` in the node itself");
+            return Err(Error::new(peer_node::diag::error::ErrorKind::Io, "priv_dir", what).on(self.node()));
+        }
+        self.handle.launch_spec().owner.make_short_dir(&self.id().name)
+    }
+
+    /// Returns the port with this name, as declared in the `ports` of `#[peer_test]` or [in the start
+    /// options](StartOptions::ports). The port stays the same across restarts.
+    ///
+    /// # Panics
+    /// If the peer has no port with this name.
+    #[track_caller]
+    pub fn port(&self, name: &str) -> u16 {
+        self.options().ports.get(name)
+    }
+
+    /// Returns the options that the peer was started with, or the options of the last
+    /// [`restart_with`](Self::restart_with). They include the peer's name and the host or endpoint that was assigned to
+    /// it. A clone of these options can be used for another start.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let old = ct_peer!({ own_dir: true }).await?;
+    /// old.stop().await?;
+    /// let new = ct_peer!(old.options().clone().arg("--recover")).await?;
+    /// assert_eq!(new.priv_dir()?, old.priv_dir()?);
+    /// # new.stop().await?; Ok(()) }
+    /// ```
+    pub fn options(&self) -> &StartOptions {
+        self.handle.launch_spec().repeatable.as_ref()
+    }
+
+    /// Returns the command line that is derived from the peer's [`options`](Self::options).
+    pub fn command_line(&self) -> &[OsString] {
+        &self.handle.launch_spec().command_line
+    }
+
+    /// Returns the id of the node's operating-system process, or `None` if the node runs on another host or in a
+    /// container. [`signal`](Self::signal) still works for such a node if it was started with the option
+    /// [`on`](StartOptions::on).
+    ///
+    /// If a wrapper command starts the node, this is the id of the wrapper's process until the node has reported its
+    /// own id.
+    #[doc(alias("id", "pid"))]
+    pub fn os_pid(&self) -> Option<u32> {
+        address::local_pid(&self.current())
+    }
+
+    /// Writes `bytes` to the standard input of the peer. Never waits for the peer to read them.
+    ///
+    /// # Errors
+    /// Fails if the peer was not started with [`Input::Fed`](crate::Input::Fed), or is not running.
+    #[doc(alias("stdin", "write_all"))]
+    pub fn input(&self, bytes: impl AsRef<[u8]>) -> Result<(), Error> {
+        send::feed(&self.current(), bytes.as_ref())
+    }
+
+    /// Closes the standard input of the peer. The peer reads end-of-file after the bytes that were already written.
+    ///
+    /// # Errors
+    /// The same as [`input`](Self::input).
+    pub fn end_input(&self) -> Result<(), Error> {
+        let current = self.current();
+        current.observe(Observation::Output);
+        send::feed_end(&current)
+    }
+
+    /// Returns what the peer and its children have printed so far, on standard output and standard error. The last
+    /// element can be an incomplete line.
+    ///
+    /// Once the peer is [`gone`](Self::gone), the output is complete. After a [`restart`](Self::restart), the output
+    /// starts empty again; [`all_output`](Self::all_output) also includes the output of the earlier processes.
+    /// [`Line::bytes`] returns the exact bytes.
+    ///
+    /// This function reads all output into memory; [`wait_for_line`](Self::wait_for_line) and
+    /// [`next_line`](Self::next_line) do not.
+    ///
+    /// # Panics
+    /// If part of the output was lost, as described below. If the calling thread is already panicking, the function
+    /// instead returns a single line that reports the loss.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let options = StartOptions::new().program("printf").args(["%s\n", "one", "two"]);
+    /// let printf = ct_peer!(options).await?;
+    /// assert_eq!(printf.gone().await, Reason::Exited(0));
+    /// assert_eq!(printf.output(), ["one", "two"]);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # How much is kept
+    /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
+    /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer`. The report of a
+    /// failed test has only the newest output.
+    ///
+    /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the disk are free, or
+    /// `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept. A loss is never silent:
+    ///
+    /// | method | if it needs a part that is lost |
+    /// |---|---|
+    /// | `output`, `all_output` | It panics, and says why the part is lost. |
+    /// | `wait_for_line` | It fails at once. With `from_now`, it needs only what follows. |
+    /// | `next_line` | It fails once, and then continues behind the loss. |
+    #[doc(alias("stdout", "stderr", "wait_with_output"))]
+    #[track_caller]
+    pub fn output(&self) -> Vec<Line> {
+        let current = self.current();
+        current.observe(Observation::Output);
+        self.whole(current.console.lines())
+    }
+
+    /// Returns everything that the peer has printed so far: the [`output`](Self::output) from before each
+    /// [`restart`](Self::restart), followed by the output of the current process. A line never spans two processes.
+    ///
+    /// # Panics
+    /// The same as `output`.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let echo = ct_peer!({ program: "echo", args: ["up"] }).await?;
+    /// echo.gone().await;
+    /// echo.restart().await?;
+    /// echo.gone().await;
+    /// assert_eq!(echo.output(), ["up"]);
+    /// assert_eq!(echo.all_output(), ["up", "up"]);
+    /// # Ok(()) }
+    /// ```
+    #[track_caller]
+    pub fn all_output(&self) -> Vec<Line> {
+        let current = self.current();
+        current.observe(Observation::Output);
+        self.whole(current.console.lines_of_all_processes())
+    }
+
+    /// Waits for the next line that the peer prints, and consumes it. Each line is returned only once, even across
+    /// clones of this handle. Waits 5 s, unless [`LineWait::timeout`] sets another limit. See [`output`](Self::output)
+    /// for how much output is kept.
+    ///
+    /// # Errors
+    /// The same as [`wait_for_line`](Self::wait_for_line).
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let bc = ct_peer!({ program: "cat", input: Input::Fed }).await?;
+    /// bc.input("one\ntwo\n")?;
+    /// assert_eq!(bc.next_line().await?, "one");
+    /// assert_eq!(bc.next_line().await?, "two");
+    /// # bc.stop().await?; Ok(()) }
+    /// ```
+    #[doc(alias("read_line", "lines"))]
+    pub fn next_line(&self) -> LineWait {
+        let current = self.current();
+        let reader = Arc::clone(&current.console.taken);
+        LineWait::new(current, reader, None)
+    }
+
+    /// Waits for a line that contains the given string, or for which the given closure returns `true`, and returns that
+    /// line. The search begins at the first line of the current process, unless [`LineWait::from_now`] skips the output
+    /// so far. Waits 5 s, unless [`LineWait::timeout`] sets another limit. The search does not consume lines, so
+    /// [`next_line`](Self::next_line) still returns them. A second wait finds the same line again, so use `next_line`
+    /// to count lines.
+    ///
+    /// A line longer than 4 MiB is delivered in pieces. A string pattern is found even if it spans two pieces.
+    ///
+    /// # Errors
+    /// `is_timeout` if the line does not appear in time; `is_noproc`, immediately, if the peer is down or goes down
+    /// without printing the line. Both errors include the peer's last lines. The wait also fails if the search reaches
+    /// a part of the output that was lost.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let script = "echo listening on 127.0.0.1:7000; exec sleep 1000";
+    /// let server = ct_peer!({ program: ("sh", ["-c", script]) }).await?;
+    /// let line = server.wait_for_line("listening on").await?;
+    /// assert!(line.text().ends_with(":7000"));
+    /// server.wait_for_line(|line: &str| line.split(':').count() == 2).await?;
+    /// # server.stop().await?; Ok(()) }
+    /// ```
+    pub fn wait_for_line(&self, pattern: impl Into<LinePattern>) -> LineWait {
+        let current = self.current();
+        let reader = Arc::new(Mutex::new(current.console.reader()));
+        LineWait::new(current, reader, Some(pattern.into()))
+    }
+
+    /// Returns the exit status of the process, even after [`stop`](Self::stop) or [`signal`](Self::signal). Returns
+    /// `None` until the peer is down. If the peer was started through a wrapper command that keeps running, such as
+    /// `ssh`, this is the exit status of the wrapper.
+    ///
+    /// To expect a crash, await [`gone`](Self::gone). Use this method to expect a failed stop, or for the exact status.
+    /// Reading the exit status tells this library that the test expects the exit. A crash or a failed stop of this peer
+    /// then no longer fails the test.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!({ program: ("sh", ["-c", "exit 3"]) }).await?;
+    /// peer.gone().await;
+    /// assert_eq!(peer.exit_status().and_then(|status| status.code()), Some(3));
+    /// # Ok(()) }
+    /// ```
+    #[doc(alias("status", "try_wait"))]
+    pub fn exit_status(&self) -> Option<ExitStatus> {
+        let current = self.current();
+        current.life.is_down().then(|| {
+            current.observe(Observation::ExitStatus);
+            current.process.exit_status()
+        })?
+    }
+}
+
+impl Peer {
+    /// Returns the lines, or panics if any output was lost. With incomplete output, an assertion that a line is absent
+    /// could pass by mistake.
+    #[track_caller]
+    fn whole(&self, lines: Result<Vec<Line>, Loss>) -> Vec<Line> {
+        let problem = match lines {
+            Ok(lines) => return lines,
+            Err(loss) => format!("cannot return the output of node `{}`: {loss}", self.node()),
+        };
+        // Panic only if this thread is not already panicking, because a second panic would abort the process.
+        assert!(std::thread::panicking(), "{problem}");
+        vec![Line::new(format!("[peer] {problem}\n").into(), std::time::Duration::ZERO, false)]
+    }
+
+    /// Returns the peer's label, such as `nodes[0]`, and its unique name within its scope. That name includes the host
+    /// if another peer has the same name.
+    pub(crate) fn id(&self) -> &NodeId {
+        &self.handle.launch_spec().id
+    }
+
+    /// The current process of the peer, which a restart replaces.
+    pub(crate) fn current(&self) -> Arc<Incarnation> {
+        self.handle.current()
+    }
+
+    #[doc(hidden)]
+    pub fn from_handle(handle: Arc<Handle>) -> Self {
+        Self { handle }
+    }
+
+    pub(crate) fn weak(&self) -> Weak<Handle> {
+        Arc::downgrade(&self.handle)
+    }
+}
+
+impl fmt::Debug for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Peer")
+            .field("node", &self.node())
+            .field("state", &self.current().life.state())
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,179 @@
+//! Replaces the process of a peer with a new one.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_node::diag::error::{Error, ErrorKind};
+
+use super::lifecycle::io_thread_ended;
+use super::peer::Peer;
+use super::{boot, resolve};
+use crate::options::StartOptions;
+use crate::state::handle::{LaunchSpec, Restarting};
+use crate::state::machine::Request;
+use crate::verdicts::observation::Observation;
+
+const RESTART: &str = "restart";
+
+impl Peer {
+    /// Restarts the peer with the same name, options and directory. If the peer is still running, it is first stopped
+    /// as specified by its option `shutdown`. Then a new process starts, and every clone of this handle refers to the
+    /// new process. OTP has no such function.
+    ///
+    /// `wait_boot` applies again, so a [`WaitBoot::Notify`](crate::WaitBoot::Notify) also reports this boot. Calls in
+    /// flight and waits for [`gone`](Self::gone) finish when the old process exits, and the old process's mailbox
+    /// addresses become invalid. Messages that address a mailbox by name reach the new process. If the future is
+    /// dropped, the restart continues. The function `each` of `#[peer_test]` runs again, too.
+    ///
+    /// # Errors
+    /// The same errors as [`start`](crate::start), after which the peer is down and can be restarted again. In
+    /// addition: `is_noproc` if another restart of the peer is in progress; `is_noscope` if the peer was linked to a
+    /// scope that has ended, in which case the peer is left unchanged; `is_returned` if the test's `each` function
+    /// failed.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn pid() -> u32 { std::process::id() }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!().await?;
+    /// let (node, before) = (peer.node(), peer.call(pid, ()).await?);
+    /// peer.kill().await?;
+    /// peer.restart().await?;
+    /// assert_ne!(peer.call(pid, ()).await?, before);
+    /// assert_eq!(peer.node(), node);
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn restart(&self) -> impl Future<Output = Result<(), Error>> + Send + 'static {
+        restart(self.clone(), None)
+    }
+
+    /// Like [`restart`](Self::restart), but with different options: for example another program for a rolling upgrade,
+    /// or different arguments, environment variables or `ready`. OTP has no such function.
+    ///
+    /// `options` replace the old options, both for later restarts, also those of a nemesis, and in
+    /// [`options`](Self::options). To change only some options, pass a modified clone of the old ones;
+    /// [`edit_args`](StartOptions::edit_args) can remove an argument. The old process is stopped according to the old
+    /// `shutdown` option.
+    ///
+    /// The peer keeps its name, address, ports, directory, disk and clock. The following options therefore keep their values
+    /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
+    /// `clock`, `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host that a wrapper command such as
+    /// `ssh` connects to. `ports` can add new port names, but cannot change a number. `ready` and the executable
+    /// (`exec`, `program` or `erlang`, with its `release`) also keep their values if omitted, but they can be changed.
+    /// Any other option that is omitted has its default.
+    ///
+    /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
+    /// files that the peer has deleted.
+    ///
+    /// # Errors
+    /// `is_bad_option` if an option is invalid or cannot be changed; the peer then keeps running with its old options.
+    /// Other errors are the same as for `restart`.
+    ///
+    /// If the new process fails to start, the peer is down and has the new options; pass the old ones to go back. One
+    /// such failure is also reported as `is_bad_option`: another server already satisfies the `ready` condition, which
+    /// is tried after the old process has stopped.
+    ///
+    /// ```
+    /// use peer::prelude::*;
+    /// #[remote]
+    /// fn arguments() -> Vec<std::ffi::OsString> { peer::node::args() }
+    /// # #[tokio::main] async fn main() -> peer::Result {
+    /// let peer = ct_peer!({ own_dir: true, args: ["--bootstrap", "--verbose"] }).await?;
+    /// let options = peer.options().clone().edit_args(|args| args.retain(|arg| arg != "--bootstrap"));
+    /// peer.restart_with(options).await?;
+    /// assert_eq!(peer.call(arguments, ()).await?, ["--verbose"]);
+    /// # peer.stop().await?; Ok(()) }
+    /// ```
+    pub fn restart_with<O: Into<StartOptions>>(
+        &self,
+        options: O,
+    ) -> impl Future<Output = Result<(), Error>> + Send + use<O> {
+        restart(self.clone(), Some(Box::new(options.into())))
+    }
+}
+
+async fn restart(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
+    restart_process(peer.clone(), options).await?;
+    run_each(&peer).await
+}
+
+/// The first half of a restart, which ends when the new process has booted.
+pub async fn restart_process(peer: Peer, options: Option<Box<StartOptions>>) -> Result<(), Error> {
+    let Some(restarting) = Restarting::new(&peer.handle) else {
+        let what = "another restart of the node is in progress";
+        return Err(peer.current().error(ErrorKind::NoProcess(None), RESTART, what).hint("wait for it to finish"));
+    };
+    let (handle, old) = (Arc::clone(&peer.handle), peer.current());
+    let changed = match options {
+        // This must not run on the I/O thread, because `post_process_args` is user code.
+        Some(options) => {
+            let changed = Box::pin(resolve::changed(*options, handle.launch_spec())).await;
+            Some(changed.map_err(|error| error.on(peer.node()))?)
+        }
+        None => None,
+    };
+    // Run on the I/O thread, so that the restart continues if this future is dropped.
+    let restarted = io_thread::run(async move {
+        let restarted = replace_process(&peer, changed).await;
+        drop(restarting);
+        restarted
+    });
+    restarted.await.ok_or_else(|| io_thread_ended(RESTART))?.inspect_err(|_| {
+        // Mark the failure as seen by the test, but only if a new process exists. The error says nothing about the old
+        // process, so a crash of the old process must still be reported.
+        let current = handle.current();
+        if !Arc::ptr_eq(&current, &old) {
+            current.observe(Observation::Error);
+        }
+    })
+}
+
+/// The second half of a restart, which runs the test's `each` function.
+pub async fn run_each(Peer { handle }: &Peer) -> Result<(), Error> {
+    let Some(prepare) = handle.after_restart.get() else { return Ok(()) };
+    // Do not run the callback on the I/O thread, because the callback may need the test's runtime.
+    prepare().await.map_err(|problem| {
+        let what = format!("the node started, but its `each` function failed: {problem}");
+        handle.current().error(ErrorKind::Returned, RESTART, what)
+    })
+}
+
+async fn replace_process(peer: &Peer, changed: Option<LaunchSpec>) -> Result<(), Error> {
+    let handle = &peer.handle;
+    // Register this restart with the scope. If the scope ends meanwhile, it waits for the restart and then stops the
+    // new process.
+    let starting = handle.launch_spec().owner.starting();
+    // Check that the scope is still alive before stopping anything. The check is repeated after each wait, because the
+    // scope may end at any time.
+    handle.adopt()?;
+    let old = peer.current();
+    old.observe(Observation::Attempt);
+    // The request fails if the peer is already stopping or down.
+    let _ = old.life.request_stop(Request::Stop(Reason::Stopped));
+    old.life.wait_gone().await;
+    drop(old);
+    handle.adopt()?;
+    let operation = if changed.is_some() { "restart_with" } else { RESTART };
+    if let Some(changed) = changed {
+        handle.revise(changed);
+    }
+    let begun = boot::begin(handle.launch_spec(), true).await;
+    let (current, booted) = begun.inspect_err(|error| handle.launch_spec().owner.incidents().start_failed(error))?;
+    current.console.fault(&format!("restarted by `{operation}`"));
+    handle.replace(current);
+    if let Err(error) = handle.adopt() {
+        let current = peer.current();
+        // The request fails if the ending scope has already stopped the new process.
+        let _ = current.life.request_stop(Request::Abandon(Reason::ScopeEnded));
+        current.life.wait_gone().await;
+        return Err(error);
+    }
+    drop(starting);
+    match booted {
+        Some(booted) => booted.await.map_err(|_| io_thread_ended(RESTART))?,
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,81 @@
+//! Reports the result of a boot to the code that waits for it.
+
+use std::time::Duration;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::setting;
+use peer_base::util::timeouts::BOOT;
+use peer_node::diag::error::Error;
+use tokio::sync::oneshot;
+
+use crate::options::BootNotify;
+use crate::options::kind::PeerKind;
+use crate::process::launch;
+use crate::readiness::Readiness;
+use crate::snapshot::command_line;
+use crate::state::boot_failure::{BootFailure, BootPhase};
+use crate::state::incarnation::Incarnation;
+use crate::util::cargo;
+use crate::verdicts::ending::Ending;
+
+pub(crate) enum BootWaiter {
+    Start { sender: oneshot::Sender<Result<(), Error>>, timeout: Duration },
+    Notify(BootNotify),
+}
+
+impl BootWaiter {
+    pub(crate) fn timeout(&self) -> Duration {
+        setting::extended(match self {
+            Self::Start { timeout, .. } => *timeout,
+            Self::Notify(_) => BOOT,
+        })
+    }
+
+    pub(crate) fn succeed(self, peer: &Incarnation) {
+        self.send(peer, Ok(peer.identity.node()));
+    }
+
+    /// Reports a failed boot. `readiness` is the `ready` condition that was still unmet, if any.
+    pub(super) fn fail(self, peer: &Incarnation, readiness: Option<&Readiness>, reason: &Reason) {
+        let failure = BootFailure::Down {
+            phase: phase(peer, readiness),
+            reason: reason.clone(),
+            explanation: peer.explanation(reason),
+            by_kill: peer.life.ending.get().is_some_and(Ending::is_by_kill),
+            timeout: self.timeout(),
+            command_line: command_line(peer),
+            outdated: cargo::outdated(&peer.identity.command_line),
+        };
+        let output = readiness.and_then(Readiness::undisturbed_output).unwrap_or_else(|| peer.console.last_lines());
+        let error = failure.into_error().on(peer.identity.node()).output(output);
+        let error = readiness.and_then(|readiness| readiness.port_hint(peer)).into_iter().fold(error, Error::hint);
+        peer.incidents().start_failed(&error);
+        self.send(peer, Err(error));
+    }
+
+    fn send(self, peer: &Incarnation, outcome: Result<String, Error>) {
+        match self {
+            // The send fails if the `Start` future was dropped, which has also killed the peer.
+            Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
+            Self::Notify(notify) => notify.send(peer.identity.options.name.as_deref().unwrap_or_default(), outcome),
+        }
+    }
+}
+
+/// Returns the phase that the boot had reached when it failed.
+fn phase(peer: &Incarnation, readiness: Option<&Readiness>) -> BootPhase {
+    if let Some(problem) = peer.erlang.boot_problem() {
+        return BootPhase::Erlang(problem);
+    }
+    let (kind, has_hello, output) = (peer.identity.kind, peer.link.hello.get().is_some(), peer.console.last_lines());
+    let has_exec = kind == PeerKind::Server;
+    match (readiness, kind) {
+        (Some(readiness), _) if has_hello || kind.dialect().is_none() => readiness.phase(),
+        (_, PeerKind::Erlang) if peer.identity.options.connection.is_distribution() && output.is_empty() => {
+            BootPhase::Joining
+        }
+        _ if has_hello => BootPhase::Entered { has_exec },
+        (_, PeerKind::Server) if output.contains(launch::FLAG) => BootPhase::Refused,
+        _ => BootPhase::Hello { has_exec },
+    }
+}

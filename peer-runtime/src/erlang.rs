@@ -1,0 +1,23 @@
+//! Peers that are Erlang nodes. They use the same control process and call mechanism as other peers. This subject adds
+//! their command line, their connection, the start of applications, and the formatting of exceptions.
+//!
+//! It may use all subjects up to `calls`. Without the feature `erlang`, `none.rs` stands in for it.
+
+mod calls;
+mod command;
+mod connection;
+mod distribution;
+mod eval;
+mod io_server;
+pub(crate) mod prepare;
+mod setup;
+mod stacks;
+mod tools;
+mod tunnel;
+
+pub(crate) use command::request;
+pub(crate) use connection::attach;
+pub use eval::Eval;
+pub(crate) use prepare::{prepare, verify};
+pub(crate) use stacks::places;
+pub(crate) use tunnel::attach as attach_tunnel;

@@ -1,0 +1,125 @@
+//! Evaluates Erlang or Elixir source code in a node.
+
+use std::fmt;
+use std::future::IntoFuture;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::timeouts::CALL;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::wire::message::Function;
+use peer_node::term::{Atom, Charlist, Term};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::calls::call::Call;
+use crate::calls::send;
+use crate::link::call_name::CallName;
+use crate::state::incarnation::Incarnation;
+
+const EVAL: &str = "eval";
+
+/// Source code that is evaluated in an Erlang node when this value is awaited.
+///
+/// Needs the feature `erlang`.
+///
+/// [`Peer::eval`](crate::Peer::eval) returns this type. It waits 5 s for the result, unless [`timeout`](Self::timeout)
+/// sets another limit.
+///
+/// ```no_run
+/// use peer::erlang::{Atom, Erlang};
+/// use peer::prelude::*;
+///
+/// #[peer_test]
+/// async fn a_slow_function_returns() -> peer::Result {
+///     let node = ct_peer!({ erlang: Erlang::new() }).await?;
+///     let _: Atom = node.eval("timer:sleep(7000)").timeout(Duration::from_secs(10)).await?;
+///     Ok(())
+/// }
+/// # fn main() {}
+/// ```
+#[must_use = "the code is not evaluated until this is awaited"]
+pub struct Eval<R> {
+    peer: Arc<Incarnation>,
+    code: String,
+    timeout: Duration,
+    result: PhantomData<fn() -> R>,
+}
+
+impl<R> Eval<R> {
+    pub(crate) fn new(peer: Arc<Incarnation>, code: String) -> Self {
+        Self { peer, code, timeout: CALL, result: PhantomData }
+    }
+
+    /// Sets the time limit. It can be [`UNLIMITED`](crate::UNLIMITED).
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
+        let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
+        let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| problem.to_string());
+        let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode);
+        match call.timeout(self.timeout).await? {
+            Term::Tuple(items) => Ok(items),
+            other => Err(self.invalid(&other)),
+        }
+    }
+
+    fn invalid(&self, what: &Term) -> Error {
+        self.peer.error(ErrorKind::BadArg, EVAL, format!("the source code is not valid: {what}"))
+    }
+
+    /// Evaluates the code as Elixir if the node was started with Elixir, and otherwise as Erlang.
+    async fn run(&self) -> Result<Term, Error> {
+        if self.peer.identity.options.erlang.as_ref().is_some_and(|erlang| erlang.is_elixir) {
+            // `eval_string` returns the value together with all variable bindings. Run the user's code in a nested
+            // `eval_string` and keep only its value, so that its variables are not sent back.
+            let args = ("elem(Code.eval_string(code), 0)", [(Atom::new("code"), &self.code)]);
+            return Ok(self.call("Code", "eval_string", args).await?.swap_remove(0));
+        }
+        let mut tokens = self.valid(self.call("erl_scan", "string", (Charlist::new(&self.code),)).await?)?;
+        let dot = Term::Atom(Atom::new("dot"));
+        if let Term::List(tokens) = &mut tokens
+            && !matches!(tokens.last(), Some(Term::Tuple(last)) if last.first() == Some(&dot))
+        {
+            let line = Term::Integer(self.code.lines().count().try_into().unwrap_or_default());
+            tokens.push(Term::Tuple(vec![dot, line]));
+        }
+        let body = self.valid(self.call("erl_parse", "parse_exprs", (tokens,)).await?)?;
+        // `exprs` returns `{value, Value, Variables}`. Wrap the code in `(fun() -> Body end)()`, so that its variables
+        // are not sent back.
+        let none = &Term::List(Vec::new());
+        let function = (Atom::new("fun"), 1, (Atom::new("clauses"), [(Atom::new("clause"), 1, none, none, body)]));
+        Ok(self.call("erl_eval", "exprs", ([(Atom::new("call"), 1, function, none)], none)).await?.swap_remove(1))
+    }
+
+    /// Returns the second element of a tuple that begins with `ok`, and an error for any other tuple.
+    fn valid(&self, mut items: Vec<Term>) -> Result<Term, Error> {
+        match &items[..] {
+            [Term::Atom(ok), _, ..] if ok == "ok" => Ok(items.swap_remove(1)),
+            _ => Err(self.invalid(&Term::Tuple(items))),
+        }
+    }
+}
+
+impl<R: DeserializeOwned + 'static> IntoFuture for Eval<R> {
+    type Output = Result<R, Error>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(async move {
+            let value = self.run().await?;
+            value.get().map_err(|error| self.peer.error(ErrorKind::Codec, EVAL, error.to_string()))
+        })
+    }
+}
+
+impl<R> fmt::Debug for Eval<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Eval").field("code", &self.code).field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,32 @@
+//! Runs processes on other hosts. The origin uses `ssh` or another launcher to start a relay on the host. The relay is
+//! a copy of this executable, with its own keeper. A single connection carries the I/O of all processes on that host.
+//! This requires the feature `hosts`.
+//!
+//! In the origin, local pipes represent a process on another host. So the control task and the reader of the connection
+//! treat it like a local process.
+//!
+//! It may use `resources`, `options`, `process` and `link`. It knows no peer.
+
+#[cfg(hosts)]
+mod command;
+pub(crate) mod failure;
+pub(crate) mod location;
+#[cfg(not(hosts))]
+mod none;
+pub mod placement;
+#[cfg(hosts)]
+mod relayed;
+#[cfg(hosts)]
+mod wire;
+
+#[cfg(not(hosts))]
+pub use none::leave_all;
+#[cfg(not(hosts))]
+pub(crate) use none::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
+#[cfg(hosts)]
+pub use relayed::leave_all;
+#[cfg(hosts)]
+pub(crate) use relayed::{HostConnection, HostLease, connect, serve_if_asked, spawn_beside};
+
+/// Whether this build has the feature `hosts`.
+pub const IS_ENABLED: bool = cfg!(feature = "hosts");

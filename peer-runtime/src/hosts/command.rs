@@ -1,0 +1,184 @@
+//! The command lines that start a relay on another host.
+//!
+//! The origin runs the installed command line clients, such as `ssh` and `docker`, and does not use their APIs. So the
+//! user's configuration, ssh agents and contexts apply as usual.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::time::Duration;
+
+use peer_node::api::ip;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
+use super::wire::{PROBE, RELAY};
+use crate::options::{EnvValue, Host, Launcher};
+use crate::os::loader::{EXECUTABLE, PORTABLE};
+use crate::process::client::{Output, SpawnRequest, Stdin};
+use crate::process::proxy_shell;
+
+mod container;
+mod flags;
+mod slurm;
+
+/// The `ConnectTimeout` of `ssh`, unless the user has set a time-out.
+const SSH_CONNECT: Duration = Duration::from_secs(5);
+
+/// The start of the line that a host prints to request a file. The host then reads the file from standard input.
+pub(crate) const NEEDS: &str = "peer needs a file for ";
+/// The start of the line that a guard prints when it fails to remove its host.
+pub(crate) const NOT_REMOVED: &str = "peer: cannot remove ";
+
+/// Identifies the current executable, which runs on the host as the relay.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Executable<'a> {
+    /// The folder with the executable's portable copy, for containers. Empty for other hosts.
+    pub(crate) folder: &'a Path,
+    pub(crate) build: u128,
+}
+
+/// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that this library cannot
+/// support.
+pub(super) fn check(host: &Host) -> Result<(), String> {
+    match host.launcher {
+        Launcher::Container(..) => container::check(host),
+        Launcher::Srun => slurm::check(host),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the working directory on the host is chosen by the launcher or by the user's arguments for it.
+pub(crate) fn sets_directory(host: &Host) -> bool {
+    match host.launcher {
+        Launcher::Container(..) => flags::has(host, &["--workdir", "-w"]),
+        // Even without `--chdir`, Slurm changes to the origin's working directory by itself.
+        Launcher::Srun => true,
+        _ => false,
+    }
+}
+
+/// Whether the user's launcher arguments set this environment variable on the host.
+pub(crate) fn sets_variable(host: &Host, name: &str) -> bool {
+    let set = match host.launcher {
+        Launcher::Container(..) => flags::values(host, &["--env", "-e"]),
+        Launcher::Srun => flags::values(host, &["--export"]).into_iter().flat_map(|list| list.split(',')).collect(),
+        _ => Vec::new(),
+    };
+    let is_it = |variable: &str| variable.trim_start().split('=').next() == Some(name);
+    let is_in = |file| std::fs::read_to_string(file).is_ok_and(|text| text.lines().any(is_it));
+    set.into_iter().any(is_it) || flags::values(host, &["--env-file"]).into_iter().any(is_in)
+}
+
+/// Builds the spawn request for the local launcher process that starts the relay on `host`. If the launcher creates a
+/// host, such as a container, that host belongs to a single peer. The parameter `peer` is that peer's name.
+pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> SpawnRequest {
+    // A unique name for a newly created host. It also serves as the host name on the network.
+    let name = format!("peer-{:08x}", UnwrapErr(SysRng).random::<u32>());
+    let words = |words: &[&str]| words.iter().map(OsString::from).collect::<Vec<_>>();
+    let guard = |script: &str| {
+        let script = [include_str!("command/guard.sh"), script].concat();
+        words(&["sh", "-c", &script, "sh", &std::process::id().to_string(), &name])
+    };
+    let (script, given) = (script(executable), host.args.clone());
+    // Remove the variable with this machine's IP address, because a launcher may pass its environment on to the host.
+    let mut env = vec![(ip::VARIABLE.into(), EnvValue::Remove)];
+    let parts = match &host.launcher {
+        Launcher::Here | Launcher::Placed => unreachable!("`place` has removed this host from the options"),
+        Launcher::Ssh(destination) => {
+            env.extend(proxy_shell::variables());
+            let timeout = if host.chosen_timeout().is_some() { 0 } else { SSH_CONNECT.as_secs() };
+            let shell = words(&["sh", "-c", include_str!("command/ssh.sh"), "sh"]);
+            // The remote login shell parses the command, so the script is quoted and passed to `sh`.
+            vec![
+                shell,
+                vec![destination.clone()],
+                words(&[&format!("exec sh -c '{script}'"), &timeout.to_string()]),
+                given,
+            ]
+        }
+        Launcher::Container(engine, image) => {
+            let args = container::args(host, image, executable.folder, &name, peer);
+            vec![guard(include_str!("command/container.sh")), vec![image.clone(), engine.into()], args]
+        }
+        Launcher::Srun => {
+            env.extend(slurm::UNSET.map(|name| (name.into(), EnvValue::Remove)));
+            vec![guard(include_str!("command/job.sh")), words(&["srun"]), slurm::args(host, &name, &script)]
+        }
+        Launcher::Kubectl(pod) => {
+            vec![words(&["kubectl", "exec", "--stdin"]), given, vec![pod.clone()], words(&["--", "sh", "-c", &script])]
+        }
+        Launcher::PodTemplate(template) => {
+            vec![guard(include_str!("command/pod.sh")), vec![template.clone(), script.into()], given]
+        }
+        Launcher::Command(command) => {
+            vec![vec![host.program().into()], command.args.clone(), given, words(&["sh", "-c", &script])]
+        }
+    };
+    let mut args = parts.concat();
+    let program = args.remove(0).into();
+    SpawnRequest {
+        program,
+        arg0: None,
+        args,
+        env,
+        current_dir: None,
+        stdin: Stdin::Pipe,
+        output: Output::Separate,
+        intercept: None,
+        user: None,
+        namespaces: Vec::new(),
+    }
+}
+
+/// The script that starts the relay on a host, as one line.
+fn script(executable: Executable<'_>) -> String {
+    let lines = include_str!("command/start.sh").lines().map(str::trim).filter(|line| !line.starts_with('#'));
+    let values = [
+        ("@BUILD@", &*format!("{:032x}", executable.build)),
+        ("@EXECUTABLE@", EXECUTABLE),
+        ("@NEEDS@", NEEDS),
+        ("@PORTABLE@", PORTABLE),
+        ("@PROBE@", PROBE),
+        ("@RELAY@", RELAY),
+    ];
+    values.iter().fold(lines.collect::<Vec<_>>().join(" "), |script, (name, value)| script.replace(name, value))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_launcher_has_its_command_line() {
+        let executable = Executable { folder: Path::new("/t/suite"), build: 7 };
+        let expected = [
+            (Host::ssh("admin@db1").args(["-p", "2222"]), "|admin@db1|exec sh -c 'SCRIPT'|5|-p|2222"),
+            (
+                Host::docker("debian").args(["--network=lab"]),
+                "|docker|run|--interactive|--rm|--log-driver=none|--label=peer=db-1|--name=NAME|--hostname=NAME|--network=lab|",
+            ),
+            (Host::podman("debian"), "|--entrypoint=/peer-portable/ld.so|debian|--library-path|/peer-portable|"),
+            (
+                Host::srun(["--partition=test"]),
+                "|srun|--unbuffered|--nodes=1|--ntasks=1|--job-name|NAME|--overlap|--partition=test|sh|-c|SCRIPT",
+            ),
+            (Host::kubectl("db-0").args(["-n", "lab"]), "kubectl|exec|--stdin|-n|lab|db-0|--|sh|-c|SCRIPT"),
+            (Host::command(("lxc", ["exec", "db1", "--"])), "lxc|exec|db1|--|sh|-c|SCRIPT"),
+        ];
+        for (host, part) in expected {
+            let request = connector(&host, executable, "db-1");
+            let args: Vec<_> = request.args.iter().map(|word| word.to_str().unwrap()).collect();
+            let name = args.iter().find(|word| word.starts_with("peer-")).unwrap_or(&"NAME");
+            let line = format!("{}|{}", request.program.display(), args.join("|"));
+            let line = line.replace(&script(executable), "SCRIPT").replace(name, "NAME");
+            assert!(line.contains(part), "{line}");
+        }
+    }
+
+    #[test]
+    fn a_login_shell_can_pass_the_script_on() {
+        let executable = Executable { folder: Path::new(""), build: 7 };
+        assert!(!script(executable).contains(['\'', '\n']));
+    }
+}

@@ -1,0 +1,95 @@
+//! The stand-in for builds without support for other hosts. Any attempt to use another host fails with an explanation.
+
+use std::ffi::OsString;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::failure::{HostFailure, HostProblem};
+
+use crate::options::StartOptions;
+use crate::options::peer_ip::HostAddress;
+use crate::process::client::{self, SpawnRequest, Spawned};
+use crate::util::files::{CopiedFile, FetchedFile, Placed};
+
+#[derive(Debug)]
+pub(crate) enum HostConnection {}
+
+impl HostConnection {
+    pub(crate) fn host_address(&self) -> HostAddress {
+        match *self {}
+    }
+
+    pub(crate) fn host_name(&self) -> &str {
+        match *self {}
+    }
+
+    pub(crate) fn directory_for(&self, _: &Path) -> PathBuf {
+        match *self {}
+    }
+
+    pub(crate) async fn copy_files(&self, _: &[CopiedFile], _: &Path) -> Result<Vec<Placed>, HostFailure> {
+        match *self {}
+    }
+
+    pub(crate) async fn spawn(self: &Arc<Self>, _: SpawnRequest, _: Option<&str>, _: bool) -> io::Result<Spawned> {
+        match **self {}
+    }
+
+    pub(crate) fn failure(&self, _: String, _: &io::Error) -> HostFailure {
+        match *self {}
+    }
+}
+
+/// The stand-in for the record that a peer uses another host. The enum has no variants, because this build supports no
+/// other hosts.
+#[derive(Debug)]
+pub enum HostLease {}
+
+impl HostLease {
+    pub async fn fetch(&self, _: &Path) -> Option<Vec<FetchedFile>> {
+        match *self {}
+    }
+
+    pub(crate) fn of(_: &Arc<StartOptions>) -> Option<Self> {
+        None
+    }
+
+    pub(crate) async fn leave(self) {
+        match self {}
+    }
+}
+
+// Methods that are used when a test's scope ends.
+impl HostLease {
+    pub(crate) fn has_own_dir(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) async fn try_leave(self) -> Result<(), String> {
+        match self {}
+    }
+
+    pub(crate) fn clear(&self, _: &Path, _: bool) -> Option<PathBuf> {
+        match *self {}
+    }
+}
+
+pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+    let Some(host) = &options.on else { return Ok(None) };
+    let what = if cfg!(linux_backend) {
+        "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml"
+    } else {
+        "the option `on` needs a test that runs on Linux with glibc"
+    };
+    let (host, launcher) = (format!("`{host}`"), host.program().to_string_lossy().into_owned());
+    Err(HostFailure { host, launcher, problem: HostProblem::Other(what.to_owned()), said: String::new() })
+}
+
+pub(crate) async fn spawn_beside(_: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {
+    client::spawn(request, None).await
+}
+
+pub extern "C" fn leave_all() {}
+
+pub(crate) fn serve_if_asked(_: &[OsString]) {}

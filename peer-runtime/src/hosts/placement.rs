@@ -1,0 +1,116 @@
+//! Chooses the host for peers whose options do not specify one. `PEER_PLACEMENT` distributes such peers round-robin
+//! over other hosts.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use peer_base::util::{setting, variables};
+use peer_node::api::ip;
+use peer_node::diag::error::Error;
+use rand::RngExt;
+use rand::rand_core::UnwrapErr;
+use rand::rngs::SysRng;
+
+use crate::options::{Host, Launcher, StartOptions, hosts, peer_ip};
+
+/// The environment variable that lists the hosts, such as `ssh:db1,db2`.
+pub const PLACEMENT: &str = "PEER_PLACEMENT";
+
+/// The environment variable with extra launcher arguments for the `PEER_PLACEMENT` hosts, quoted as in a shell.
+const ARGS: &str = "PEER_PLACEMENT_ARGS";
+
+static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
+    let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else { return Ok(Vec::new()) };
+    let hosts = hosts(&list).map(spread).map_err(|error| error.to_string())?;
+    let args = setting::variable(ARGS, |text| shlex::split(text).ok_or_else(|| "words with closed quotes".to_owned()))?;
+    Ok(hosts.into_iter().map(|host| host.args(args.iter().flatten())).collect())
+});
+
+/// Expands `srun` into one host per machine of the Slurm allocation. Otherwise Slurm would run most job steps on the
+/// first machine.
+fn spread(hosts: Vec<Host>) -> Vec<Host> {
+    let machines = std::env::var("SLURM_JOB_NUM_NODES").ok().and_then(|number| number.parse::<u16>().ok());
+    let mut all = Vec::new();
+    for host in hosts {
+        match (&host.launcher, machines) {
+            (Launcher::Srun, Some(machines @ 2..)) => {
+                for machine in 0..machines {
+                    all.push(Host::srun([format!("--relative={machine}")]));
+                }
+            }
+            _ => all.push(host),
+        }
+    }
+    all
+}
+
+/// Returns the reason why the placement variables are invalid, or `None` if they are valid.
+pub fn problem() -> Option<&'static str> {
+    HOSTS.as_ref().err().map(|problem| &**problem)
+}
+
+/// Returns how many machines the nodes are spread over. Each distinct `ssh` host counts as one machine, and all other
+/// hosts together count as one.
+///
+/// A test takes its slots before it is known where its nodes will run. So all hosts share one pool of slots, which each
+/// of these machines enlarges.
+pub fn machines() -> u32 {
+    let (mut behind_ssh, mut others) = (0, 0);
+    let hosts = HOSTS.as_deref().unwrap_or_default();
+    for (at, host) in hosts.iter().enumerate() {
+        match host.launcher {
+            Launcher::Ssh(_) => behind_ssh += u32::from(!hosts[..at].contains(host)),
+            _ => others = 1,
+        }
+    }
+    (behind_ssh + others).max(1)
+}
+
+/// Whether `PEER_PLACEMENT` lists this host.
+#[cfg(hosts)]
+pub(crate) fn is_placed(host: &Host) -> bool {
+    HOSTS.as_ref().is_ok_and(|hosts| hosts.contains(host))
+}
+
+/// Whether this host may have come from `PEER_PLACEMENT`. The comparison ignores the launcher arguments, because the
+/// test may have added some.
+pub(crate) fn may_be_placed(host: &Host) -> bool {
+    HOSTS.as_ref().is_ok_and(|hosts| hosts.iter().any(|placed| placed.launcher == host.launcher))
+}
+
+/// Chooses the host of a peer. By default, a peer stays on this machine if it is not a node, or if its options depend
+/// on this machine, as `disk` and `exec` do.
+pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
+    static TURN: AtomicUsize = AtomicUsize::new(0);
+    let hosts =
+        HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
+    let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
+    let stays = options.disk
+        || options.clock
+        || options.own_tmp
+        || options.user.is_some()
+        || options.exec.is_some()
+        || options.program.is_some()
+        || options.detached == Some(false)
+        || options.endpoint().is_some()
+        || options.is_erlang()
+        || options.connection.is_distribution();
+    let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
+    if moves && !hosts.is_empty() {
+        variables::mark_used(PLACEMENT);
+        // Start at a random host. Under nextest each test is a separate process, and they would otherwise all begin
+        // with the same host.
+        static FIRST: LazyLock<usize> = LazyLock::new(|| UnwrapErr(SysRng).random::<u16>().into());
+        let host = &hosts[(*FIRST + TURN.fetch_add(1, Ordering::Relaxed)) % hosts.len()];
+        options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
+    }
+    options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
+    peer_ip::of_peer(options).map_err(Error::bad_option)?;
+    ip::of_variable().map_err(Error::bad_option)?;
+    #[cfg(hosts)]
+    if let Some(host) = &options.on {
+        Host::timeout_of_variable().map_err(Error::bad_option)?;
+        super::command::check(host).map_err(|problem| Error::option("on", host, problem))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! The launcher, which is the local process that connects to a host. It is either a command such as `ssh`, or a
+//! *guard*. A guard is a script that creates a container, pod or job, and removes it on SIGTERM.
+//!
+//! A container engine finishes creating a container even if its client is killed. So the client runs as the child of
+//! the guard (`launch/host/guard.sh`), which waits until the creation has finished, removes the result, and reports it
+//! if the removal fails. The keeper waits for its guards even after the origin has died.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::io_thread;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
+use peer_node::protocol::link::reader::Reader;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use crate::hosts::command::NOT_REMOVED;
+use crate::options::Signal;
+use crate::process::client::{self, Process, SpawnRequest, Spawned};
+
+/// How many bytes of a launcher's most recent output are kept.
+pub(super) const KEPT: usize = 4 << 10;
+
+/// A running launcher. Dropping it ends the process.
+#[derive(Debug)]
+pub(super) struct LauncherProcess {
+    process: Arc<Process>,
+    is_guard: bool,
+    pub(super) said: Said,
+    listening: JoinHandle<()>,
+    /// Becomes true when the launcher's standard error has been read to the end.
+    is_read: watch::Receiver<bool>,
+}
+
+impl LauncherProcess {
+    /// Spawns a launcher. Returns it together with its standard input and standard output.
+    pub(super) async fn spawn(request: SpawnRequest, is_guard: bool) -> io::Result<(Self, OwnedFd, Reader)> {
+        let spawned = if is_guard { client::spawn_guard(request).await } else { client::spawn(request, None).await };
+        let Spawned { process, stdin, frames: Some(frames), console: Some(console) } = spawned? else {
+            unreachable!("a launcher has separate outputs");
+        };
+        let (said, (read, is_read)) = (Said::default(), watch::channel(false));
+        let listening = io_thread::spawn(said.clone().listen(console, read));
+        Ok((Self { process, is_guard, said, listening, is_read }, stdin, Reader::new(frames)?))
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.process.pid
+    }
+
+    /// Kills the launcher. A guard gets SIGTERM instead, which makes it remove its host.
+    pub(super) fn end(&self) {
+        if self.is_guard { self.process.signal(self.pid(), Signal::Term.number()) } else { self.process.kill() }
+    }
+
+    pub(super) async fn ended_within(&self, limit: Duration) -> Option<Reason> {
+        io_thread::within(Deadline::after(limit), self.process.ended()).await
+    }
+
+    /// Ends the launcher. Then waits up to `limit` until its descendants have exited and its remaining output has been
+    /// read.
+    pub(super) async fn finish(&self, limit: Duration) {
+        self.end();
+        let gone = async {
+            self.process.gone().await;
+            io_thread::is_set(&mut self.is_read.clone()).await;
+        };
+        io_thread::within(Deadline::after(limit), gone).await;
+        self.stop_listening();
+    }
+
+    /// Stops reading the launcher's standard error. If a guard later fails to remove its host, it prints the error on
+    /// this process's standard error instead.
+    pub(super) fn stop_listening(&self) {
+        io_thread::abort(&self.listening.abort_handle());
+    }
+
+    /// Returns the error message if the guard could not remove its host. Call it after [`finish`](Self::finish).
+    pub(super) fn failed_removal(&self) -> Option<String> {
+        if !self.process.has_ended() {
+            return Some(
+                "the removal of the host's container, pod or job has timed out, and continues in the background"
+                    .to_owned(),
+            );
+        }
+        self.said.text().lines().find_map(|line| Some(format!("cannot remove {}", line.strip_prefix(NOT_REMOVED)?)))
+    }
+}
+
+impl Drop for LauncherProcess {
+    fn drop(&mut self) {
+        self.end();
+        self.stop_listening();
+    }
+}
+
+/// The most recent output of the launcher and of the host's shell.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Said(Arc<Mutex<Vec<u8>>>);
+
+impl Said {
+    pub(super) fn add(&self, text: &[u8]) {
+        let mut said = self.0.lock();
+        said.extend_from_slice(text);
+        let excess = said.len().saturating_sub(KEPT);
+        said.drain(..excess);
+    }
+
+    pub(super) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.0.lock()).trim().to_owned()
+    }
+
+    async fn listen(self, console: OwnedFd, is_read: watch::Sender<bool>) {
+        let (console, mut buffer) = (Reader::new(console), [0; 1024]);
+        while let Ok(console) = &console
+            && let Ok(bytes @ 1..) = console.read(&mut buffer).await
+        {
+            self.add(&buffer[..bytes]);
+            // Yield, so that a launcher that prints continuously cannot monopolize the I/O thread.
+            tokio::task::yield_now().await;
+        }
+        is_read.send_replace(true);
+    }
+}

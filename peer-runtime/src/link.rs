@@ -1,0 +1,16 @@
+//! The origin's end of a control connection: the handshake, the queue of outgoing frames, and the calls in flight. It
+//! runs on the I/O thread.
+//!
+//! It may use `options`. The messages belong to `peer-node`, and `calls` acts on them.
+
+pub mod call_name;
+pub(crate) mod first_edition;
+pub(crate) mod handshake;
+pub(crate) mod outbox;
+pub(crate) mod pending_calls;
+#[cfg(test)]
+mod pinned;
+mod probe;
+pub(crate) mod state;
+pub(crate) mod tcp;
+mod unconfirmed;

@@ -1,0 +1,212 @@
+//! The calls that one peer has not answered.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::sort;
+use peer_base::util::timeouts::{self, Deadline, EXIT_REPORT};
+use peer_node::diag::error::Exception;
+use peer_node::diag::panic::RemotePanic;
+use peer_node::protocol::wire::message::Refusal;
+use tokio::sync::{Notify, oneshot};
+
+use super::call_name::CallName;
+
+/// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
+/// after the previous recorded call.
+const BETWEEN_CALLS: Duration = Duration::from_micros(20);
+
+/// The placeholder function name of the origin's internal queries to a node. Reports do not show these queries.
+pub(crate) const QUESTION: &str = "";
+
+pub(crate) enum CallAnswer {
+    Reply(Vec<u8>),
+    Panic(RemotePanic),
+    #[cfg_attr(not(feature = "erlang"), allow(dead_code, reason = "only Erlang raises exceptions"))]
+    Raised(Box<Exception>),
+    Refused(Refusal, String),
+    TimedOut,
+    Down(Reason),
+}
+
+/// The calls in flight. A call is in flight from the first poll of its future until the node replies or exits, even if
+/// the caller has stopped waiting.
+#[derive(Default)]
+pub(crate) struct PendingCalls {
+    next: AtomicU64,
+    table: Mutex<CallTable>,
+    /// Notified when a new call has an earlier deadline than the deadline that `expire` is currently waiting for.
+    earlier: Notify,
+    /// The last function whose result was an `Err`, and when the caller received that result.
+    last_err: Mutex<Option<(Arc<str>, Instant)>>,
+}
+
+#[derive(Default)]
+struct CallTable {
+    pending: BTreeMap<u64, PendingCall>,
+    closed: Option<Reason>,
+    armed: Option<Instant>,
+    /// The start time of the last call that was recorded in the history.
+    kept: Option<Instant>,
+}
+
+struct PendingCall {
+    name: CallName,
+    since: Instant,
+    /// The deadline, and the channel to the caller. `None` if the call has timed out or was dropped, although it still
+    /// runs in the node.
+    caller: Option<(Deadline, oneshot::Sender<CallAnswer>)>,
+}
+
+impl PendingCall {
+    fn until(&self) -> Option<Instant> {
+        self.caller.as_ref().and_then(|(deadline, _)| deadline.instant())
+    }
+
+    /// Extends the deadline to `later`. An internal query keeps its deadline, because the report of a failed test waits
+    /// for it.
+    fn postpone(&mut self, later: Deadline) {
+        if let Some((deadline, _)) = &mut self.caller
+            && &*self.name.function != QUESTION
+            && deadline.instant().is_some_and(|at| Some(at) < later.instant())
+        {
+            *deadline = later;
+        }
+    }
+
+    /// Sends `answer` to the caller. Returns the function name and the start time of the call.
+    fn answer(self, answer: CallAnswer) -> (Arc<str>, Instant) {
+        if let Some((_, caller)) = self.caller {
+            // The send fails if the `Call` future was dropped.
+            let _ = caller.send(answer);
+        }
+        (self.name.shown(), self.since)
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct CallInFlight {
+    pub(crate) name: CallName,
+    pub(crate) time: Duration,
+    pub(crate) has_caller: bool,
+}
+
+impl PendingCalls {
+    pub(crate) fn number(&self) -> u64 {
+        self.next.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Returns the calls in flight. Calls whose caller is still waiting come first, and each group is sorted by longest
+    /// running time.
+    pub(crate) fn in_flight(&self) -> Vec<CallInFlight> {
+        let now = Instant::now();
+        let in_flight = |PendingCall { name, since, caller }: &PendingCall| CallInFlight {
+            name: name.clone(),
+            time: now.saturating_duration_since(*since),
+            has_caller: caller.is_some(),
+        };
+        let is_call = |call: &&PendingCall| &*call.name.function != QUESTION;
+        let mut calls: Vec<_> = self.table.lock().pending.values().filter(is_call).map(in_flight).collect();
+        sort::by_key(&mut calls, |call| (!call.has_caller, std::cmp::Reverse(call.time)));
+        calls
+    }
+
+    pub(crate) fn add(&self, seq: u64, name: CallName, deadline: Deadline) -> oneshot::Receiver<CallAnswer> {
+        let (caller, receiver) = oneshot::channel();
+        let mut table = self.table.lock();
+        if let Some(reason) = &table.closed {
+            // The send cannot fail, because `receiver` is still alive.
+            let _ = caller.send(CallAnswer::Down(reason.clone()));
+            return receiver;
+        }
+        table.pending.insert(seq, PendingCall { name, since: Instant::now(), caller: Some((deadline, caller)) });
+        if let Some(at) = deadline.instant()
+            && table.armed.is_none_or(|armed| at < armed)
+        {
+            table.armed = Some(at);
+            drop(table);
+            self.earlier.notify_one();
+        }
+        receiver
+    }
+
+    /// Whether the call `seq` is an internal query of the origin, as opposed to a call by the user.
+    #[cfg(feature = "erlang")]
+    pub(crate) fn is_question(&self, seq: u64) -> bool {
+        self.table.lock().pending.get(&seq).is_none_or(|call| &*call.name.function == QUESTION)
+    }
+
+    pub(crate) fn give_up(&self, seq: u64) {
+        let caller = self.table.lock().pending.get_mut(&seq).and_then(|pending| pending.caller.take());
+        // Drop the sender after releasing the lock, because the drop may run user code.
+        drop(caller);
+    }
+
+    /// Completes the call `seq`. The answer is discarded if the caller has stopped waiting.
+    ///
+    /// Returns the function name and the start time, for the peer's history. Returns `None` if the previous recorded
+    /// call began just before this call, because recording every short call would slow the calls down.
+    pub(crate) fn answer(&self, seq: u64, answer: CallAnswer) -> Option<(Arc<str>, Instant)> {
+        let (pending, is_kept) = {
+            let mut table = self.table.lock();
+            let pending = table.pending.remove(&seq)?;
+            let is_kept = table.kept.is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
+            if is_kept {
+                table.kept = Some(pending.since);
+            }
+            (pending, is_kept)
+        };
+        let call = pending.answer(answer);
+        is_kept.then_some(call)
+    }
+
+    /// Fails all pending calls, and every later call, with `reason`. Returns the function name and the start time of
+    /// each pending call.
+    pub(crate) fn close(&self, reason: &Reason) -> Vec<(Arc<str>, Instant)> {
+        let mut table = self.table.lock();
+        table.closed.get_or_insert_with(|| reason.clone());
+        let pending = std::mem::take(&mut table.pending);
+        drop(table);
+        pending.into_values().map(|pending| pending.answer(CallAnswer::Down(reason.clone()))).collect()
+    }
+
+    pub(crate) fn returned_err(&self, function: Arc<str>) {
+        *self.last_err.lock() = Some((function, Instant::now()));
+    }
+
+    pub(crate) fn last_err(&self) -> Option<(Arc<str>, Instant)> {
+        self.last_err.lock().clone()
+    }
+
+    /// Times out each call at its deadline. If `is_exiting` says that the node's process is exiting by then, the user's
+    /// calls wait for [`close`](Self::close) instead, because the exit is the reason why they get no reply.
+    pub(crate) async fn expire(&self, is_exiting: impl Fn() -> bool) {
+        let mut exit_reported_by = None;
+        loop {
+            let armed = self.table.lock().armed;
+            tokio::select! {
+                () = self.earlier.notified() => continue,
+                () = Deadline::at(armed).passed() => {}
+            }
+            let now = timeouts::now();
+            exit_reported_by = exit_reported_by.or_else(|| is_exiting().then(|| Deadline::after(EXIT_REPORT)));
+            let mut table = self.table.lock();
+            if let Some(later) = exit_reported_by {
+                table.pending.values_mut().for_each(|pending| pending.postpone(later));
+            }
+            let is_late = |pending: &&mut PendingCall| pending.until().is_some_and(|at| at <= now);
+            let late: Vec<_> =
+                table.pending.values_mut().filter(is_late).filter_map(|pending| pending.caller.take()).collect();
+            table.armed = table.pending.values().filter_map(PendingCall::until).min();
+            drop(table);
+            for (_, caller) in late {
+                // The send fails if the `Call` future was dropped.
+                let _ = caller.send(CallAnswer::TimedOut);
+            }
+        }
+    }
+}

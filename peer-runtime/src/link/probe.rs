@@ -1,0 +1,87 @@
+//! Decides when the origin pings a node to find out whether its TCP connection is still open.
+//!
+//! A node whose console has closed may be closing all of its descriptors. The origin would not notice that without a
+//! ping, because the node's blocked `read` keeps the socket open until a message arrives. A reply proves nothing about
+//! a later moment: the node closes one descriptor after another, and can reply before it gets to the socket.
+
+#[derive(Debug, Default)]
+pub(crate) struct LinkProbe {
+    has_lost_console: bool,
+    has_ended: bool,
+    /// Pings have no numbers, but the node answers them in order. So both counts include heartbeats.
+    pings: u64,
+    replies: u64,
+    /// The value of `pings` after the last probe.
+    awaited: u64,
+}
+
+impl LinkProbe {
+    pub(crate) fn console_closed(&mut self) {
+        self.has_lost_console = true;
+    }
+
+    /// Records that no reply can come any more, because the connection has ended or the node has said goodbye.
+    pub(crate) fn ended(&mut self) {
+        self.has_ended = true;
+    }
+
+    /// Calls `send` if a probe is useful. `send` returns whether it has sent a ping.
+    pub(crate) fn probe(&mut self, send: impl FnOnce() -> bool) {
+        if self.has_lost_console && !self.has_ended && send() {
+            self.pinged();
+            self.awaited = self.pings;
+        }
+    }
+
+    pub(crate) fn pinged(&mut self) {
+        self.pings += 1;
+    }
+
+    pub(crate) fn answered(&mut self) {
+        self.replies += 1;
+    }
+
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        !self.has_ended && self.replies < self.awaited
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_without_a_console_is_asked_again_after_a_reply() {
+        let mut link = LinkProbe::default();
+        link.probe(|| panic!("the console is open"));
+        link.console_closed();
+        for _ in 0..2 {
+            link.probe(|| true);
+            assert!(link.is_in_doubt());
+            link.answered();
+            assert!(!link.is_in_doubt());
+        }
+    }
+
+    #[test]
+    fn only_the_reply_to_the_last_probe_ends_the_doubt() {
+        let mut link = LinkProbe::default();
+        link.pinged();
+        link.console_closed();
+        link.probe(|| true);
+        link.probe(|| true);
+        link.pinged();
+        let doubts = [(); 3].map(|()| (link.answered(), link.is_in_doubt()).1);
+        assert_eq!(doubts, [true, true, false]);
+    }
+
+    #[test]
+    fn no_reply_is_awaited_after_the_end() {
+        let mut link = LinkProbe::default();
+        link.console_closed();
+        link.probe(|| true);
+        link.ended();
+        link.probe(|| panic!("no reply can come"));
+        assert!(!link.is_in_doubt());
+    }
+}

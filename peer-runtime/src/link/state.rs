@@ -1,0 +1,49 @@
+//! The state of a peer's control connection. A peer that is not a node has no control connection, and uses this state
+//! only for its standard input.
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{OnceLock, Weak};
+
+use peer_base::util::mutex::Mutex;
+use peer_node::diag::panic::RemoteBacktrace;
+
+use super::handshake::Hello;
+use super::outbox::Outbox;
+use super::pending_calls::PendingCalls;
+use super::probe::LinkProbe;
+use crate::os;
+
+#[derive(Default)]
+pub struct Link {
+    pub(crate) frame_limit: usize,
+    /// Whether the node speaks the [`first_edition`](crate::link::first_edition) of the protocol.
+    pub(crate) is_first_edition: bool,
+    pub(crate) hello: OnceLock<Hello>,
+    pub(crate) outbox: Outbox,
+    pub(crate) calls: PendingCalls,
+    /// Weak references to the backtraces of the node's panics that may still be fetched.
+    pub(crate) backtraces: Mutex<Vec<Weak<RemoteBacktrace>>>,
+    /// Whether the node has announced that it is about to call `exit`.
+    pub(crate) has_halted: AtomicBool,
+    pub(crate) probe: Mutex<LinkProbe>,
+    /// The node's process id, if the node was started through a command prefix and is a local descendant of the prefix
+    /// process. Cleared when the connection ends.
+    pub(crate) behind_prefix: Mutex<Option<u32>>,
+}
+
+impl Link {
+    /// Returns the number that identifies the node's process in mailbox addresses. `None` until the node has sent its
+    /// hello.
+    pub fn home(&self) -> Option<u128> {
+        self.hello.get().map(|hello| hello.home)
+    }
+
+    /// Whether any caller in the origin is waiting for the result of a remote call to this peer.
+    pub(crate) fn is_called(&self) -> bool {
+        self.calls.in_flight().iter().any(|call| call.has_caller)
+    }
+
+    pub(crate) fn same_build(&self) -> bool {
+        self.hello.get().is_some_and(|hello| hello.build == os::build_id())
+    }
+}

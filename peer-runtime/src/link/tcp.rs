@@ -1,0 +1,172 @@
+//! The origin's side of TCP control connections: it listens, and accepts only the peer.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener};
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use peer_base::util::timeouts::{ACCEPT_AGAIN, Deadline};
+use peer_node::protocol::link::reader::Reader;
+use peer_node::protocol::wire::frame::Stream;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use socket2::SockRef;
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+
+use super::handshake::{Authenticated, Hello};
+use super::unconfirmed::PendingHandshakes;
+use crate::options::Connection;
+use crate::os;
+
+/// How long `accept` may keep failing while a connection is pending, before the origin gives up on the peer.
+const ACCEPT: Duration = Duration::from_secs(2);
+
+/// The listen backlog. It is large because a client that finds the backlog full retries only after a second.
+const QUEUE: i32 = 4096;
+
+/// A TCP port on which the origin waits for one peer.
+#[derive(Debug)]
+pub(crate) struct Listener {
+    socket: AsyncFd<OwnedFd>,
+    pub(crate) addresses: Vec<SocketAddr>,
+    /// Whether a connection to this port can be half-open, and needs heartbeats. A loopback connection cannot.
+    pub(crate) heartbeat: bool,
+}
+
+/// The peer's accepted connection, with the data that the peer has sent so far.
+#[derive(Debug)]
+pub(crate) struct Caller {
+    pub(crate) reader: Reader,
+    pub(crate) write: OwnedFd,
+    pub(crate) stream: Stream,
+    pub(crate) hello: Hello,
+}
+
+impl Listener {
+    /// Listens on the port that `connection` specifies. Returns `None` if `connection` is not TCP. Must be called on
+    /// the I/O thread.
+    pub(crate) fn bind(connection: Connection) -> io::Result<Option<Self>> {
+        let address = match connection {
+            Connection::Tcp(port) => SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), port),
+            Connection::TcpAt(ip, port) => SocketAddr::new(ip, port),
+            _ => return Ok(None),
+        };
+        let socket = TcpListener::bind(address)?;
+        SockRef::from(&socket).listen(QUEUE)?;
+        socket.set_nonblocking(true)?;
+        let local = socket.local_addr()?;
+        let addresses = reachable(local.ip()).into_iter().map(|ip| SocketAddr::new(ip, local.port())).collect();
+        Ok(Some(Self {
+            socket: os::watch(socket.into(), Interest::READABLE)?,
+            addresses,
+            heartbeat: !local.ip().is_loopback(),
+        }))
+    }
+
+    /// Waits for a client that proves with `token` that it is the peer. Several handshakes run concurrently.
+    pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Caller, AcceptError> {
+        let mut pending = PendingHandshakes::default();
+        let mut pause = None;
+        // The deadline for giving up. It is set while connections are pending but `accept` keeps failing.
+        let mut failing: Option<Deadline> = None;
+        loop {
+            let next = async {
+                if let Some(pause) = pause {
+                    Deadline::after(pause).passed().await;
+                }
+                self.arrival().await
+            };
+            tokio::select! {
+                biased;
+                Some(ended) = pending.next() => if let Some(peer) = ended {
+                    return admit(peer, limit);
+                },
+                arrived = next, if !pending.is_full() => match arrived.and_then(|socket| pending.begin(socket, token)) {
+                    Ok(()) => (failing, pause) = (None, None),
+                    Err(error) => {
+                        // This process is most likely out of file descriptors. Pause before the next `accept`, so that
+                        // other code in the process has time to close some descriptors.
+                        pause = Some(ACCEPT_AGAIN);
+                        // Count the failure only if a connection is pending. Without a free file descriptor, `accept`
+                        // fails even if no client is waiting.
+                        failing = self.has_caller().then(|| failing.unwrap_or_else(|| Deadline::after(ACCEPT)));
+                        if failing.is_some_and(|until| until.left().is_zero()) {
+                            return Err(AcceptError { error, _socket: None });
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Waits for the first connection from the process `pid` or one of its descendants, and returns the read and write
+    /// halves. Connections from other processes are refused.
+    #[cfg(feature = "erlang")]
+    pub(crate) async fn accept_process(self, pid: u32) -> io::Result<(Reader, OwnedFd)> {
+        loop {
+            let socket = self.arrival().await?;
+            if os::is_connected_to(&socket, pid)? {
+                // Disable Nagle's algorithm, or a second reply would wait 40 ms for the acknowledgement of the first.
+                SockRef::from(&socket).set_tcp_nodelay(true)?;
+                let write = socket.try_clone()?;
+                return Ok((Reader::new(socket)?, write));
+            }
+        }
+    }
+
+    async fn arrival(&self) -> io::Result<OwnedFd> {
+        loop {
+            let mut ready = self.socket.readable().await?;
+            if let Ok(accepted) = ready.try_io(|socket| SockRef::from(socket).accept()) {
+                let (socket, _) = accepted?;
+                socket.set_nonblocking(true)?;
+                return Ok(socket.into());
+            }
+        }
+    }
+
+    fn has_caller(&self) -> bool {
+        let mut polls = [PollFd::new(&self.socket, PollFlags::IN)];
+        // If `poll` fails, assume that a connection is pending.
+        !matches!(poll(&mut polls, Some(&Timespec::default())), Ok(0))
+    }
+}
+
+/// Returns the addresses at which a peer can reach a listener on `ip`. For a wildcard `ip`, the loopback addresses come
+/// last, because the peer may run on another machine.
+fn reachable(ip: IpAddr) -> Vec<IpAddr> {
+    if !ip.is_unspecified() {
+        return vec![ip];
+    }
+    let same_family = os::addresses().into_iter().filter(|other| other.is_ipv4() == ip.is_ipv4());
+    let (loopback, mut all): (Vec<_>, Vec<_>) = same_family.partition(IpAddr::is_loopback);
+    all.extend(loopback);
+    all
+}
+
+impl Drop for Listener {
+    fn drop(&mut self) {
+        // Shut the socket down instead of only closing it: a child process between fork and exec holds a copy that
+        // would keep the port open.
+        let _ = SockRef::from(&self.socket).shutdown(Shutdown::Both);
+    }
+}
+
+/// The error for a peer's connection that the origin cannot accept. This value keeps the socket open, because a closed
+/// connection would make it look as if the peer had exited.
+#[derive(Debug)]
+pub(crate) struct AcceptError {
+    pub(crate) error: io::Error,
+    _socket: Option<OwnedFd>,
+}
+
+/// Makes the reading and the writing end of the peer's connection, for frames of at most `limit` bytes.
+fn admit(peer: Authenticated, limit: usize) -> Result<Caller, AcceptError> {
+    let Authenticated { socket, mut stream, hello } = peer;
+    stream.set_limit(limit);
+    let reader = SockRef::from(&socket).set_tcp_nodelay(true).and_then(|()| Reader::new(socket.try_clone()?));
+    match reader {
+        Ok(reader) => Ok(Caller { reader, write: socket, stream, hello }),
+        Err(error) => Err(AcceptError { error, _socket: Some(socket) }),
+    }
+}

@@ -1,0 +1,26 @@
+//! The IP address of a peer, as its origin sees it.
+
+use std::net::IpAddr;
+
+use peer_node::api::ip::{LOOPBACK, VARIABLE, parse};
+
+use super::{EnvValue, StartOptions};
+
+/// How the origin sees the network of another host.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HostAddress {
+    pub(crate) ip: IpAddr,
+    /// Whether the host has its own loopback interface, so that 127.0.0.1 on the host does not reach the origin.
+    pub(crate) has_own_loopback: bool,
+}
+
+/// Returns the peer's IP address if its options determine it. That is the case if the option `env` sets or removes
+/// `PEER_IP`, or if the peer is in a test network.
+pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> {
+    let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
+        EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy())
+            .map_err(|valid| format!("{VARIABLE} in the option `env` is {text:?}; set it to {valid}")),
+        _ => Ok(LOOPBACK),
+    });
+    value.or_else(|| Some(Ok(options.endpoint()?.ip()))).transpose()
+}

@@ -1,0 +1,84 @@
+//! The closure of `Ready::Check`.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+use std::panic::{AssertUnwindSafe, Location};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use peer_base::util::{io_thread, threads};
+
+use crate::options::answer::answer;
+use crate::options::look::Look;
+
+/// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
+/// Otherwise the future describes the result if it is unclear.
+type Call = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
+
+struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);
+
+/// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure to another thread to
+/// drop.
+impl Drop for Closure {
+    fn drop(&mut self) {
+        if std::thread::current().name() == Some(io_thread::NAME) {
+            let closure = self.0.take();
+            // If no thread can start, the closure is dropped here.
+            let _ = threads::spawn("peer-ready", move || drop(closure));
+        }
+    }
+}
+
+#[derive(Clone)]
+pub(crate) struct Check {
+    /// The user's closure. `AssertUnwindSafe` is sound here: a panic in the closure fails the start, so no code sees
+    /// the state that the panic leaves behind.
+    closure: Arc<AssertUnwindSafe<Closure>>,
+    written_at: &'static Location<'static>,
+    /// The address of the peer, which the closure receives.
+    pub(crate) ip: IpAddr,
+    pub(crate) needs_ip: bool,
+}
+
+impl Check {
+    #[track_caller]
+    pub(super) fn new<L: Look + 'static>(
+        needs_ip: bool,
+        check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
+    ) -> Self {
+        let check = Arc::new(check);
+        let call = move |ip| -> Call {
+            let check = Arc::clone(&check);
+            Box::pin(async move { Ok(answer(check(ip).await)?.unclear) })
+        };
+        let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
+        Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }
+    }
+
+    /// Calls the closure once. This runs user code, so never poll the future on the I/O thread.
+    pub(crate) async fn call(&self) -> Result<Option<String>, String> {
+        let Closure(Some(closure)) = &**self.closure else { return Err("it was dropped".to_owned()) };
+        closure(self.ip).await
+    }
+}
+
+/// Two checks are equal if they share the same closure, as clones do.
+impl PartialEq for Check {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.closure, &other.closure)
+    }
+}
+
+impl Eq for Check {}
+
+impl fmt::Display for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the closure at {}:{}", self.written_at.file(), self.written_at.line())
+    }
+}
+
+impl fmt::Debug for Check {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

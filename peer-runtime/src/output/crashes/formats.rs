@@ -1,0 +1,256 @@
+//! The table of the lines with which runtimes and programs begin the report of a crash.
+
+use peer_base::diag::reason::Reason;
+use peer_report::foreign::{logged_panic, printed_panic};
+
+use super::report::Fate::{self, Ends, MayEnd, Survives};
+use super::report::Kind::{self, Abort, Child, Exception, Panic, Sanitizer};
+use super::report::{OUT_OF_HEAP, Report};
+
+/// The names of the crash signals, without `SIG`.
+const SIGNALS: [&str; 7] = ["SEGV", "ABRT", "BUS", "ILL", "FPE", "TRAP", "SYS"];
+/// The functions with whose names glibc begins the messages of its heap checks.
+const HEAP_FUNCTIONS: [&str; 9] = [
+    "free",
+    "malloc",
+    "realloc",
+    "munmap_chunk",
+    "mremap_chunk",
+    "malloc_consolidate",
+    "tcache_thread_shutdown",
+    "int_mallinfo",
+    "__malloc_info",
+];
+/// The width to which bash pads the description of a signal.
+const BASH_COLUMN: usize = 24;
+
+/// A line that is no report, but tells whether the process is about to end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Sign {
+    /// A line that begins with `Error: `, which Rust prints when `main` has returned an error.
+    Error,
+    /// A server has lost a child, and waits for the end of its other children. It then exits or starts new ones.
+    ResetBegins,
+    ResetEnds,
+}
+
+/// The messages of PostgreSQL's main process.
+pub(super) const RESETS: [(&str, Sign); 2] = [
+    ("terminating any other active server processes", Sign::ResetBegins),
+    ("all server processes terminated; reinitializing", Sign::ResetEnds),
+];
+
+impl Sign {
+    pub(super) fn of(line: &str) -> Option<Self> {
+        let reset = RESETS.iter().find(|(message, _)| line.ends_with(message)).map(|(_, sign)| *sign);
+        line.starts_with("Error: ").then_some(Self::Error).or(reset)
+    }
+}
+
+/// What the lines after the first one add to a report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rest {
+    Nothing,
+    /// The next line is the message.
+    Message,
+    /// The next two lines are the message and the location.
+    MessageAndLocation,
+    /// Indented frames follow, outermost first, and then the message.
+    Traceback,
+    /// A line that begins with `SUMMARY: ` has the message, with the source location.
+    Summary,
+    /// Healthy servers print such lines, too. The report counts only if a line with this beginning follows soon. If
+    /// the first line has no message, the next line with text is the message.
+    Proof(&'static str),
+}
+
+/// A line, split at the marker of a format.
+#[derive(Clone, Copy)]
+pub(super) struct Line<'a> {
+    pub(super) whole: &'a str,
+    pub(super) before: &'a str,
+    pub(super) after: &'a str,
+}
+
+pub(super) struct Format {
+    /// Each first line of this format contains one of these texts.
+    pub(super) markers: &'static [&'static str],
+    pub(super) parse: fn(Line<'_>) -> Option<(Report, Rest)>,
+}
+
+/// The first format that accepts a line wins.
+pub(super) const FORMATS: &[Format] = &[
+    // Rust
+    Format { markers: &["panicked", "panic.file", "panic.location"], parse: rust_panic },
+    Format {
+        markers: &[" has overflowed its stack"],
+        parse: |line| whole_if(line.before.starts_with("thread"), Abort, MayEnd, line),
+    },
+    Format {
+        markers: &["fatal runtime error: ", "memory allocation of "],
+        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+    },
+    // Sanitizers
+    Format { markers: &["Sanitizer: "], parse: sanitizer },
+    Format {
+        markers: &[": runtime error: "],
+        parse: |line| whole_if(is_source_location(line.before), Sanitizer, Survives, line),
+    },
+    Format {
+        markers: &["WARNING: DATA RACE"],
+        parse: |line| whole_if(line.before.is_empty(), Sanitizer, Survives, line),
+    },
+    // glibc and libstdc++
+    Format {
+        markers: &[": Assertion `"],
+        parse: |line| whole_if(line.after.ends_with("' failed."), Abort, MayEnd, line),
+    },
+    Format {
+        markers: &[" detected ***"],
+        parse: |line| whole_if(line.before.starts_with("*** "), Abort, MayEnd, line),
+    },
+    Format { markers: &["(): "], parse: |line| whole_if(HEAP_FUNCTIONS.contains(&line.before), Abort, MayEnd, line) },
+    Format {
+        markers: &[
+            "double free or corruption",
+            "corrupted double-linked list",
+            "corrupted size vs. prev_size",
+            "invalid fastbin entry",
+            "Fatal glibc error: ",
+            "terminate called ",
+        ],
+        parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line),
+    },
+    // Go
+    Format { markers: &["panic: ", "fatal error: "], parse: go },
+    Format {
+        markers: &["SIG"],
+        parse: |line| line.after.split_once(": ").filter(|(name, _)| SIGNALS.contains(name)).and_then(|_| go(line)),
+    },
+    Format { markers: &["http: panic serving "], parse: |line| whole_if(true, Exception, Survives, line) },
+    // Java
+    Format {
+        markers: &["Exception in thread \""],
+        parse: |line| {
+            let fate = if line.after.starts_with("main\"") { MayEnd } else { Survives };
+            whole_if(line.before.is_empty(), Exception, fate, line)
+        },
+    },
+    Format {
+        markers: &["A fatal error has been detected by the Java Runtime"],
+        parse: |line| {
+            (line.before == "# ")
+                .then(|| (Report::new(Abort, MayEnd, line.whole.trim_matches(['#', ':'])), Rest::Nothing))
+        },
+    },
+    Format { markers: &[OUT_OF_HEAP], parse: |line| whole_if(line.before.is_empty(), Exception, MayEnd, line) },
+    // Python
+    Format {
+        markers: &["Traceback (most recent call last):"],
+        parse: |line| {
+            let is_first = matches!(line.before, "" | "  + Exception Group ");
+            is_first.then(|| (Report::new(Exception, Survives, ""), Rest::Traceback))
+        },
+    },
+    Format { markers: &["Fatal Python error: "], parse: |line| whole_if(line.before.is_empty(), Abort, MayEnd, line) },
+    // Node.js, which prints its version when it exits for an error. It underlines the source line, and then shows
+    // whatever was thrown.
+    Format {
+        markers: &["^"],
+        parse: |line| {
+            let is_underline = line.whole.trim_start().bytes().all(|byte| byte == b'^');
+            is_underline.then(|| (Report::new(Exception, MayEnd, ""), Rest::Proof("Node.js v")))
+        },
+    },
+    // The long lines of minified code get no underline.
+    Format {
+        markers: &["Error: ", "Error ["],
+        parse: |line| {
+            let is_class = line.before.trim_start_matches('[').chars().all(|c| c.is_ascii_alphanumeric());
+            is_class.then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("Node.js v")))
+        },
+    },
+    Format {
+        markers: &["(Use `node --trace-uncaught"],
+        parse: |_| {
+            Some((Report::new(Exception, MayEnd, "an uncaught value that is no `Error`"), Rest::Proof("Node.js v")))
+        },
+    },
+    Format {
+        markers: &["Allocation failed - "],
+        parse: |line| whole_if(line.before.starts_with("FATAL ERROR: "), Abort, MayEnd, line),
+    },
+    // Shells, which print the C library's description of a crash signal. The last one is musl's for SIGFPE.
+    Format {
+        markers: &[
+            "Segmentation fault",
+            "Aborted",
+            "Bus error",
+            "Illegal instruction",
+            "Floating point exception",
+            "Trace/breakpoint trap",
+            "Bad system call",
+            "Arithmetic exception",
+        ],
+        parse: shell,
+    },
+    // PostgreSQL and redis; nginx; the `ExitStatus` of Rust
+    Format { markers: &[" terminated by signal ", " exited on signal ", "signal: "], parse: child_signal },
+];
+
+fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: Line<'_>) -> Option<(Report, Rest)> {
+    is_it.then(|| (Report::new(kind, fate, line.whole), Rest::Nothing))
+}
+
+fn go(line: Line<'_>) -> Option<(Report, Rest)> {
+    line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
+}
+
+fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
+    let fate = if whole.contains("thread 'main'") { MayEnd } else { Survives };
+    if whole.ends_with(logged_panic::COLOR_EYRE) {
+        return Some((Report::new(Panic, fate, ""), Rest::MessageAndLocation));
+    }
+    let printed = printed_panic::printed_location(whole).map(|location| (location.to_owned(), None));
+    let (location, message) = printed.or_else(|| logged_panic::logged(whole))?;
+    let report = Report { location: Some(location), ..Report::new(Panic, fate, message.unwrap_or_default()) };
+    Some((report, if message.is_some() { Rest::Nothing } else { Rest::Message }))
+}
+
+/// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With `log_exe_name`, the name
+/// of the executable comes first: `==kv==4711==ERROR: ..`.
+fn sanitizer(Line { whole, before, .. }: Line<'_>) -> Option<(Report, Rest)> {
+    let (header, rest) = whole.split_at(before.rfind("==").filter(|_| before.starts_with("==")).map_or(0, |at| at + 2));
+    let pid = header.rsplit("==").nth(1).unwrap_or_default();
+    let (level, message) = rest.split_once(": ")?;
+    let fate = match (pid.parse(), level) {
+        // A process checks for leaks when it is exiting anyway.
+        (Ok(_), "ERROR") if before.ends_with("Leak") => Survives,
+        (Ok(pid), "ERROR" | "WARNING") => Ends(pid),
+        (Err(_), "WARNING") if before.ends_with(": Thread") => Survives,
+        _ => return None,
+    };
+    Some((Report::new(Sanitizer, fate, message), Rest::Summary))
+}
+
+fn is_source_location(text: &str) -> bool {
+    let mut parts = text.rsplitn(3, ':');
+    parts.by_ref().take(2).all(|part| part.parse::<u32>().is_ok()) && parts.next().is_some_and(|it| !it.contains(": "))
+}
+
+/// dash prints only the name of the signal. bash prints the pid before it, and the command behind it.
+fn shell(line: Line<'_>) -> Option<(Report, Rest)> {
+    let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
+    let pid = line.before.strip_suffix(' ').and_then(|before| before.rsplit_once(": "));
+    let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
+    let is_column = line.after.starts_with("  ") || fills_column && line.before.contains(": line ");
+    let is_bash = pid.is_some_and(|(_, pid)| pid.trim().parse::<u32>().is_ok()) && is_column;
+    whole_if(is_dash || is_bash, Child, Survives, line)
+}
+
+fn child_signal(line: Line<'_>) -> Option<(Report, Rest)> {
+    let (number, rest) =
+        line.after.split_at(line.after.find(|c: char| !c.is_ascii_digit()).unwrap_or(line.after.len()));
+    let is_named = !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");
+    whole_if(is_named && Reason::Killed(number.parse().ok()?).is_crash_signal(), Child, Survives, line)
+}

@@ -1,0 +1,268 @@
+//! The journal, which stores all output of a peer across its restarts, and the origin's notes about the peer. The newest
+//! part is in memory, and the rest is in a file.
+//!
+//! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
+//! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
+//!
+//! The test's readers and the last lines in an error both come from the journal. The console of the scope separately
+//! keeps the lines of all its peers in their common order, for the timeline of a report.
+
+use std::fs::{self, File};
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{fmt, io};
+
+use peer_base::util::name;
+use rustix::process::{Resource, getrlimit};
+
+use crate::resources;
+
+#[cfg(test)]
+mod tests;
+
+/// Maximum number of output bytes that the journal file of one peer holds.
+const LIMIT: u64 = 2 << 30;
+/// Approximate size of each of the two in-memory segments. A peer that prints less than twice this amount needs no
+/// journal file.
+const SEGMENT: usize = 1 << 20;
+/// The disk space that the journal file must leave free, because the peers may write to the same disk.
+const SPARED: u64 = 64 << 20;
+/// Maximum number of output bytes in one record.
+const LONGEST: usize = 16 << 10;
+/// Size of a record header. The header holds the source, the time in nanoseconds, and the length.
+const HEADER: usize = 1 + 8 + 2;
+/// Maximum number of bytes that `Journal::read` returns at once. This is enough for the longest record.
+const BATCH: usize = 64 << 10;
+
+/// Who wrote a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// All output of the process, or its standard output alone if standard error is separate.
+    Console,
+    Stderr,
+    /// The origin.
+    Note,
+}
+
+/// Why a part of the output is missing.
+#[derive(Clone, Debug)]
+pub(crate) struct Loss(Arc<str>);
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a part of its output is lost: {}", self.0)
+    }
+}
+
+/// A run of consecutive records in memory.
+#[derive(Debug, Default)]
+struct Segment {
+    records: Vec<u8>,
+    /// Number of output bytes in the records, excluding their headers.
+    printed: u64,
+    /// For each of the two output streams, whether the segment begins in the middle of a line.
+    is_within_line: [bool; 2],
+}
+
+#[derive(Debug)]
+pub(crate) struct Journal {
+    /// Number of output bytes that may still be written to the file.
+    room: u64,
+    file: Option<File>,
+    /// The file contains all records before this position.
+    written: u64,
+    /// The position of the first record in memory. Records between `written` and this position are lost.
+    in_memory: u64,
+    /// The two in-memory segments, oldest first.
+    segments: [Segment; 2],
+    /// For each of the two output streams, whether its last line is incomplete.
+    is_within_line: [bool; 2],
+    /// Why output was lost. Once this is set, nothing more is written to the file.
+    loss: Option<Loss>,
+    /// The position at which the output of each process begins.
+    starts: Vec<u64>,
+    /// How many processes have begun.
+    processes: u64,
+}
+
+impl Default for Journal {
+    fn default() -> Self {
+        let (segments, is_within_line, starts) = Default::default();
+        Self {
+            room: LIMIT,
+            file: None,
+            written: 0,
+            in_memory: 0,
+            segments,
+            is_within_line,
+            loss: None,
+            starts,
+            processes: 0,
+        }
+    }
+}
+
+impl Journal {
+    /// The position of the next record.
+    pub(crate) fn end(&self) -> u64 {
+        self.in_memory + (self.segments[0].records.len() + self.segments[1].records.len()) as u64
+    }
+
+    /// Returns the position at which the output of a new process begins, and the number of that process.
+    pub(crate) fn begin_process(&mut self) -> (u64, u64) {
+        let end = self.end();
+        self.is_within_line = [false; 2];
+        if self.starts.last() != Some(&end) {
+            self.starts.push(end);
+        }
+        self.processes += 1;
+        (end, self.processes)
+    }
+
+    pub(crate) fn processes(&self) -> u64 {
+        self.processes
+    }
+
+    /// Returns the position at which the output of each process begins, followed by the end position of the journal.
+    pub(crate) fn bounds(&self) -> Vec<u64> {
+        self.starts.iter().copied().chain([self.end()]).collect()
+    }
+
+    /// Appends output. Returns a `Loss` if this call is the first to lose output.
+    pub(crate) fn push(&mut self, source: Source, time: Duration, bytes: &[u8]) -> Option<Loss> {
+        let was_whole = self.loss.is_none();
+        for bytes in bytes.chunks(LONGEST) {
+            if self.segments[1].records.len() + HEADER + bytes.len() > SEGMENT {
+                self.rotate();
+            }
+            let Segment { records, printed, .. } = &mut self.segments[1];
+            records.push(source as u8);
+            records.extend_from_slice(&u64::try_from(time.as_nanos()).unwrap_or(u64::MAX).to_le_bytes());
+            records.extend_from_slice(&(bytes.len() as u16).to_le_bytes());
+            records.extend_from_slice(bytes);
+            *printed += bytes.len() as u64;
+            if let Some(is_within_line) = self.is_within_line.get_mut(source as usize) {
+                *is_within_line = !matches!(bytes, [.., b'\n']);
+            }
+        }
+        self.loss.clone().filter(|_| was_whole)
+    }
+
+    /// Moves the older segment to the file, and reuses its memory for a new segment.
+    fn rotate(&mut self) {
+        if self.loss.is_none() && !self.segments[0].records.is_empty() {
+            self.loss = self.write().err().map(|why| Loss(why.into()));
+        }
+        self.in_memory += self.segments[0].records.len() as u64;
+        self.segments[0].records.clear();
+        (self.segments[0].printed, self.segments[0].is_within_line) = (0, self.is_within_line);
+        self.segments.swap(0, 1);
+    }
+
+    fn write(&mut self) -> Result<(), String> {
+        let Segment { records, printed, .. } = &self.segments[0];
+        let too_much = || format!("the peer has printed more than the limit of {} GiB", LIMIT >> 30);
+        self.room = self.room.checked_sub(*printed).ok_or_else(too_much)?;
+        let end = self.written + records.len() as u64;
+        // Do not write beyond the file size limit, because the kernel would kill this process with SIGXFSZ.
+        if getrlimit(Resource::Fsize).current.is_some_and(|limit| end > limit) {
+            return Err("the output file would exceed the size limit set by `ulimit -f`".to_owned());
+        }
+        let failed = |error| format!("cannot write it to a file in `{}`: {error}", resources::base().display());
+        let file = match &self.file {
+            Some(file) => file,
+            None => self.file.insert(create().map_err(failed)?),
+        };
+        // Skip the free-space check on file systems that report no size.
+        let disk = rustix::fs::fstatvfs(file).ok().filter(|disk| disk.f_blocks > 0);
+        if disk.is_some_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < SPARED) {
+            return Err(failed(io::Error::other(format!("less than {} MiB of the disk are free", SPARED >> 20))));
+        }
+        file.write_all_at(records, self.written).map_err(failed)?;
+        self.written = end;
+        Ok(())
+    }
+
+    /// Fails if a record between these positions is lost.
+    pub(crate) fn check(&self, range: Range<u64>) -> Result<(), Loss> {
+        let is_hit = range.start.max(self.written) < range.end.min(self.in_memory);
+        self.loss.clone().filter(|_| is_hit).map_or(Ok(()), Err)
+    }
+
+    /// Returns the position at which reading can continue after lost output. Also returns, for each output stream,
+    /// whether that position is in the middle of a line.
+    pub(crate) fn after_loss(&self) -> (u64, [bool; 2]) {
+        (self.in_memory, self.segments[0].is_within_line)
+    }
+
+    /// Copies the first batch of records in `range`.
+    pub(crate) fn read(&self, range: Range<u64>) -> Result<Records, Loss> {
+        let most = |available: u64| available.min(range.end - range.start).min(BATCH as u64) as usize;
+        let bytes = match (range.start.checked_sub(self.in_memory), &self.file) {
+            (Some(at), _) => {
+                let ([older, newer], at) = (&self.segments, at as usize);
+                let rest = match at.checked_sub(older.records.len()) {
+                    None => &older.records[at..],
+                    Some(at) => &newer.records[at..],
+                };
+                rest[..most(rest.len() as u64)].to_vec()
+            }
+            (None, Some(file)) if range.start < self.written => {
+                let mut bytes = vec![0; most(self.written - range.start)];
+                let read = file.read_exact_at(&mut bytes, range.start);
+                read.map_err(|error| Loss(format!("cannot read the output file: {error}").into()))?;
+                bytes
+            }
+            (None, _) => return Err(self.loss.clone().expect("only a loss leaves a gap")),
+        };
+        let records = Records(bytes);
+        records.iter().next().ok_or_else(|| Loss("the output file is damaged".into()))?;
+        Ok(records)
+    }
+}
+
+/// Creates the journal file next to the test directories, and unlinks it at once. An unlinked file stays usable if the
+/// peer outlives its test's directory. It also disappears if the origin is killed. The file is not inside a
+/// test's directory, where it could be on a simulated disk.
+fn create() -> io::Result<File> {
+    loop {
+        let path = resources::base().join(name::random_name("peer-output"));
+        match File::options().read(true).write(true).create_new(true).mode(0o600).open(&path) {
+            // A process with the same pid in another container has created this file, so try another name.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => return created.and_then(|file| fs::remove_file(&path).map(|()| file)),
+        }
+    }
+}
+
+/// A copy of consecutive records. The last record may be truncated, in which case it is ignored.
+pub(crate) struct Records(Vec<u8>);
+
+pub(crate) struct Record<'a> {
+    pub(crate) source: Source,
+    /// When the bytes arrived, measured from the start of the process.
+    pub(crate) time: Duration,
+    pub(crate) bytes: &'a [u8],
+}
+
+impl Record<'_> {
+    /// Returns the size of this record in the journal, including its header.
+    pub(crate) fn size(&self) -> u64 {
+        (HEADER + self.bytes.len()) as u64
+    }
+}
+
+impl Records {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = Record<'_>> {
+        let mut rest = &self.0[..];
+        std::iter::from_fn(move || {
+            let ([source, time @ .., low, high], more) = rest.split_first_chunk::<HEADER>()?;
+            let (bytes, more) = more.split_at_checked(u16::from_le_bytes([*low, *high]).into())?;
+            rest = more;
+            let source = *[Source::Console, Source::Stderr, Source::Note].get(usize::from(*source))?;
+            Some(Record { source, time: Duration::from_nanos(u64::from_le_bytes(*time)), bytes })
+        })
+    }
+}

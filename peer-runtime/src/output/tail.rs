@@ -1,0 +1,93 @@
+//! The last output of one peer.
+
+use std::collections::VecDeque;
+
+use super::crashes;
+
+/// Number of bytes of a peer's output that are kept for reports.
+pub(crate) const KEPT: usize = 64 << 10;
+
+/// The newest bytes that a peer printed.
+#[derive(Debug)]
+pub(crate) struct Tail {
+    bytes: VecDeque<u8>,
+    keeps: usize,
+}
+
+impl Default for Tail {
+    fn default() -> Self {
+        Self::of(KEPT)
+    }
+}
+
+impl Tail {
+    /// Creates a buffer that keeps only the newest `keeps` bytes.
+    pub(crate) fn of(keeps: usize) -> Self {
+        Self { bytes: VecDeque::new(), keeps }
+    }
+
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
+        let bytes = &bytes[bytes.len().saturating_sub(self.keeps)..];
+        let excess = (self.bytes.len() + bytes.len()).saturating_sub(self.keeps);
+        self.bytes.drain(..excess);
+        self.bytes.extend(bytes);
+    }
+
+    /// Like [`push`](Self::push), but begins a new line if the last one is incomplete.
+    pub(crate) fn push_line(&mut self, bytes: &[u8]) {
+        if self.bytes.back().is_some_and(|last| *last != b'\n') {
+            self.push(b"\n");
+        }
+        self.push(bytes);
+    }
+
+    pub(crate) fn text(&self) -> String {
+        let (a, b) = self.bytes.as_slices();
+        String::from_utf8_lossy(&[a, b].concat()).into_owned()
+    }
+
+    /// Returns the last `count` lines. If a crash message begins before those lines, returns two halves instead: the
+    /// first lines of the crash message, and the last lines of the output.
+    pub(crate) fn lines(&self, count: usize) -> String {
+        let text = self.text();
+        let lines: Vec<&str> = text.lines().collect();
+        let from = lines.len().saturating_sub(count);
+        let cause = |line: &&str| crashes::begins_report(line);
+        // One search in all lines is much faster than one in each line.
+        let has_cause = crashes::may_have_report(&text) && !lines[from..].iter().any(cause);
+        match has_cause.then(|| lines[..from].iter().rposition(cause)).flatten() {
+            Some(at) => {
+                let (to, rest) = (at + count / 2, lines.len() - (count - count / 2));
+                let left_out = format!("[{} lines are left out here]", rest - to);
+                [&lines[at..to], &[&left_out], &lines[rest..]].concat().join("\n")
+            }
+            None => lines[from..].join("\n"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(numbers: std::ops::Range<u32>) -> Vec<String> {
+        numbers.map(|number| format!("line {number}")).collect()
+    }
+
+    fn last(lines: &[String], count: usize) -> Vec<String> {
+        let mut tail = Tail::default();
+        tail.push(lines.join("\n").as_bytes());
+        tail.lines(count).lines().map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn the_cause_is_shown_besides_the_last_lines() {
+        let mut all = lines(0..100);
+        all[97] = "thread 'main' panicked at src/main.rs:1:2:".to_owned();
+        assert_eq!(last(&all, 4), all[96..], "it is one of the last ones");
+        all.swap(97, 20);
+        let left_out = ["[75 lines are left out here]".to_owned()];
+        assert_eq!(last(&all, 5), [&all[20..22], &left_out, &all[97..]].concat());
+        assert_eq!(last(&all, 80), all[20..], "it is the first of the last ones");
+    }
+}

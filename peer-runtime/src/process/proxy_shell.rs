@@ -1,0 +1,58 @@
+//! Turns off connection sharing in the inner `ssh` process that connects to a jump host. That connection closes when
+//! this process exits, which would break any other session that shared it.
+//!
+//! The outer `ssh` does not pass its command-line options to the inner `ssh`. However, for `ProxyJump` and
+//! `ProxyCommand` it starts the inner `ssh` with `$SHELL -c`. So `SHELL` is set to this executable, which adds
+//! `ControlMaster=no` to the command and then executes the user's real shell.
+//!
+//! A generated configuration file with `-F` would not work: it does not apply to `ProxyCommand ssh`, and it would
+//! replace a `-F` that the user's wrapper script passes.
+
+use std::env;
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::path::Path;
+
+use super::client;
+use crate::options::EnvValue;
+use crate::os::{self, loader, processes};
+
+const SHELL: &str = "SHELL";
+/// The environment variable that preserves the user's original `SHELL`.
+const USER_SHELL: &str = "PEER_SSH_SHELL";
+
+/// Returns the environment variables that make `ssh` use this executable as its shell.
+pub(crate) fn variables() -> Vec<(OsString, EnvValue)> {
+    // A portable copy cannot act as the shell, because it does not start without its library path.
+    if loader::variable().is_some() {
+        return Vec::new();
+    }
+    let shell = env::var_os(SHELL).filter(|shell| !shell.is_empty()).unwrap_or_else(|| "/bin/sh".into());
+    let own = processes::executable(std::process::id());
+    vec![(SHELL.into(), EnvValue::Set(own.into())), (USER_SHELL.into(), EnvValue::Set(shell))]
+}
+
+/// If `ssh` started this process as its shell, executes the user's real shell instead.
+pub(crate) fn serve_if_asked(args: &[OsString]) {
+    if let Err(error) = become_shell_if_asked(args) {
+        // Fails if standard error is closed.
+        let _ = writeln!(io::stderr(), "peer: {error}");
+        os::exit_now(1);
+    }
+}
+
+fn become_shell_if_asked(args: &[OsString]) -> io::Result<()> {
+    let Some(shell) = env::var_os(USER_SHELL) else { return Ok(()) };
+    let Some((_, args)) = args.split_first().filter(|(own, _)| env::var_os(SHELL).as_ref() == Some(own)) else {
+        return Ok(());
+    };
+    if let [flag, command] = args
+        && let Some((program, rest)) = command.to_str().and_then(|it| it.strip_prefix("exec ")?.split_once([' ', '\t']))
+        && Path::new(program).ends_with("ssh")
+    {
+        // Leave the shell variables set, so that the next jump host is handled in the same way.
+        let command = format!("exec {program} -o ControlMaster=no {rest}");
+        return Err(client::replace(&shell, &[flag.clone(), command.into()], &[]));
+    }
+    Err(client::replace(&shell, args, &[(SHELL, &shell)]))
+}

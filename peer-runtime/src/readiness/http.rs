@@ -1,0 +1,98 @@
+//! Detects that a program is ready by the response status of an HTTP request.
+
+use std::io;
+use std::net::{Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
+
+use peer_base::util::io_thread;
+use peer_base::util::timeouts::{ANSWER, Deadline};
+use socket2::SockRef;
+use tokio::net::TcpStream;
+
+use super::port;
+use super::response::{self, NoStatus, Status};
+use crate::options::{Endpoint, Request, Server};
+
+/// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
+/// connecting failed.
+pub(super) async fn connect(from: Option<Endpoint>, request: &Request) -> Result<(SocketAddr, TcpStream), String> {
+    let addresses: Vec<SocketAddr> = match &request.server {
+        Server::Localhost => {
+            vec![(Ipv4Addr::LOCALHOST, request.port).into(), (Ipv6Addr::LOCALHOST, request.port).into()]
+        }
+        Server::Ip(ip) => vec![(*ip, request.port).into()],
+        Server::Name(name) => {
+            let found = tokio::net::lookup_host((&**name, request.port)).await;
+            found.map_err(|error| format!("cannot resolve `{name}`: {error}"))?.collect()
+        }
+    };
+    let mut first_error = None;
+    for at in addresses {
+        match port::connect(from, at).await {
+            Ok(stream) => return Ok((at, stream)),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    Err(first_error.unwrap_or_else(|| "its host has no address".to_owned()))
+}
+
+/// Sends the request, and reads the status of the response. The outer error describes how the connection ended without
+/// a reply.
+pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Result<Status, NoStatus>, String> {
+    let reply = exchange(&stream, request.text.as_bytes()).await?;
+    if reply.is_ok() {
+        io_thread::spawn(async move { drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await) });
+    }
+    Ok(reply)
+}
+
+/// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is as for [`get`].
+pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> Result<Result<Status, NoStatus>, String> {
+    write(stream, bytes).await.map_err(|error| error.to_string())?;
+    let mut received = Vec::new();
+    loop {
+        let is_closed = read(stream, &mut received).await.map_err(|error| error.to_string())? == 0;
+        if is_closed {
+            // Treat the bytes received so far as a complete line.
+            received.push(b'\n');
+        }
+        match response::status(&received).transpose() {
+            Some(reply) => return Ok(reply),
+            None if is_closed => return Err("the server closed the connection without a status".to_owned()),
+            None => {}
+        }
+    }
+}
+
+/// Reads the rest of the response. Closing the connection with unread data would reset it, which many servers log as an
+/// error.
+async fn drain(stream: &TcpStream) -> io::Result<()> {
+    SockRef::from(stream).shutdown(Shutdown::Write)?;
+    while read(stream, &mut Vec::new()).await? > 0 {
+        // Yield, so that an endless response cannot monopolize the I/O thread.
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+async fn write(stream: &TcpStream, mut bytes: &[u8]) -> io::Result<()> {
+    while !bytes.is_empty() {
+        stream.writable().await?;
+        match stream.try_write(bytes) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            written => bytes = &bytes[written?..],
+        }
+    }
+    Ok(())
+}
+
+/// Reads from `stream` and appends to `received`. Returns the number of new bytes, which is 0 at the end of the stream.
+async fn read(stream: &TcpStream, received: &mut Vec<u8>) -> io::Result<usize> {
+    loop {
+        stream.readable().await?;
+        let mut buffer = [0; 8 << 10];
+        match stream.try_read(&mut buffer) {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            read => return read.inspect(|bytes| received.extend_from_slice(&buffer[..*bytes])),
+        }
+    }
+}

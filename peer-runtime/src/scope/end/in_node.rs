@@ -1,0 +1,39 @@
+//! Tells the origin of this node which of the node's own peers have crashed unnoticed.
+//!
+//! A node may be killed at any moment, so it sends the list after each change, and not only at its exit.
+
+use peer_base::util::mutex::Mutex;
+use peer_node::api::codec;
+use peer_node::node;
+
+use super::settle;
+use crate::scope::current;
+use crate::scope::handle::Scope;
+use crate::verdicts::incident::InnerCrash;
+use crate::verdicts::verdict::Judgement;
+
+/// How many crashes are reported. One is enough for the verdict.
+const REPORTED: usize = 3;
+
+/// Sends the crashes in `scope`, if it is the root scope of a node and they have changed.
+pub(crate) fn report(scope: &Scope) {
+    static SENT: Mutex<Vec<InnerCrash>> = Mutex::new(Vec::new());
+    if scope.is_test() || !node::is_node() {
+        return;
+    }
+    let mut sent = SENT.lock();
+    let crashes = scope.incidents().unsettled().into_iter().filter(|it| it.verdict == Judgement::Fails(None));
+    let crashes = crashes.take(REPORTED).filter_map(|it| InnerCrash::of(&it));
+    let earlier = std::mem::replace(&mut *sent, crashes.collect());
+    if earlier != *sent {
+        node::tell_origin(InnerCrash::MAILBOX, codec::encoded(&*sent));
+    }
+}
+
+/// Waits for the crashes that are in progress, so that the end of this node does not hide them.
+pub(crate) fn before_halt() {
+    if let Some(root) = current::ROOT_SCOPE.get() {
+        settle::settle_dying(root);
+        report(root);
+    }
+}

@@ -1,0 +1,182 @@
+//! Describes a peer for the reader of a report. This is where `peer-harness` gets the facts about a peer.
+//!
+//! It may use all subjects up to `erlang`. It collects facts, and `peer-report` ranks them.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use peer_base::util::{sanitize, timeouts};
+use peer_report::facts::description::Description;
+
+use crate::link::pending_calls::CallInFlight;
+use crate::options::StartOptions;
+use crate::output::explanation::explained;
+use crate::state::address;
+use crate::state::incarnation::Incarnation;
+use crate::state::peer_state::PeerState;
+
+mod bundle;
+pub mod footprint;
+mod questions;
+mod standing;
+
+/// Number of output lines in the description of a peer.
+const LINES: usize = 20;
+/// Maximum number of calls in flight, and of barriers, that the description of a peer lists.
+const SHOWN: usize = 5;
+
+/// The state of a peer at one moment, for example when a test failed.
+#[derive(Clone)]
+pub struct Snapshot {
+    peer: Arc<Incarnation>,
+    state: PeerState,
+    at: Instant,
+    paused: bool,
+    calls: Vec<CallInFlight>,
+    last_err: Option<(Arc<str>, Instant)>,
+    /// The barriers at which the peer was waiting, and for how long.
+    barriers: Vec<(String, Duration)>,
+}
+
+impl Snapshot {
+    pub(crate) fn of(peer: &Arc<Incarnation>) -> Self {
+        let (state, paused, calls) = (peer.life.state(), peer.pause.is_paused(), peer.link.calls.in_flight());
+        let last_err = peer.link.calls.last_err();
+        Self { state, at: Instant::now(), paused, calls, last_err, barriers: Vec::new(), peer: Arc::clone(peer) }
+    }
+
+    /// Returns the state at the time of the snapshot. If the origin has since learned that the peer was already exiting
+    /// then, the state is `Down`.
+    fn state(&self) -> PeerState {
+        self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
+    }
+
+    pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
+        self.barriers = barriers;
+        self
+    }
+
+    /// Describes the peer's state and current activity in one line.
+    pub fn doing(&self) -> String {
+        let Description { state, barriers, calls, .. } = self.description();
+        let at = barriers.iter().map(|barrier| format!(", at barrier {barrier}"));
+        let doing: String = at.chain(calls.iter().map(|call| format!(", in call {call}"))).collect();
+        match self.state() {
+            PeerState::Booting => {
+                format!(
+                    "{state}, for {}{doing}",
+                    timeouts::tenths(self.at.saturating_duration_since(self.peer.identity.since))
+                )
+            }
+            // Only a node can be reported as idle. The origin does not know what other peers are doing.
+            PeerState::Running if doing.is_empty() && !self.paused && self.peer.identity.kind.dialect().is_some() => {
+                format!("{state}, idle")
+            }
+            _ => state + &doing,
+        }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.peer.identity.name
+    }
+
+    pub(crate) fn node(&self) -> String {
+        self.peer.identity.node()
+    }
+
+    pub fn description(&self) -> Description {
+        self.description_with_places(|_| None)
+    }
+
+    /// Describes the peer. `place_of` takes the function name of a call in flight, and returns where that call is
+    /// waiting.
+    pub fn description_with_places<'a>(&self, mut place_of: impl FnMut(&str) -> Option<&'a str>) -> Description {
+        let state = self.state();
+        let paused = self.paused && !matches!(state, PeerState::Down(_));
+        let calls = first(self.calls.iter().map(|CallInFlight { name, time, has_caller }| {
+            let more = if *has_caller { "" } else { ", its caller has stopped waiting" };
+            doing_for(&name.shown(), place_of(&name.function), *time) + more
+        }));
+        let barriers = first(self.barriers.iter().map(|(name, time)| doing_for(name, None, *time)));
+        let last_err = self.last_err.as_ref().map(|(function, at)| {
+            format!("`{function}`, {} ago", timeouts::tenths(self.at.saturating_duration_since(*at)))
+        });
+        Description { calls, last_err, barriers, ..describe(&self.peer, &state, if paused { ", paused" } else { "" }) }
+    }
+}
+
+/// Shows the description, in several lines.
+impl fmt::Display for Snapshot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.description(), f)
+    }
+}
+
+/// The command line, quoted for a shell.
+pub(crate) fn command_line(peer: &Incarnation) -> String {
+    let words: Vec<_> = peer.identity.command_line.iter().map(|part| quote(&part.to_string_lossy())).collect();
+    sanitize::without_cookies(&words.join(" "))
+}
+
+/// Describes a peer in this `state`, without its calls and barriers. `more` is appended to the state.
+pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Description {
+    let host = address::other_host(peer).map(|host| format!(" on {host}")).unwrap_or_default();
+    let (crash, crash_location) = match state {
+        PeerState::Down(reason) if peer.has_crashed() => {
+            let explanation = peer.explanation(reason);
+            (Some(explained(reason, explanation.as_ref())), explanation.and_then(|it| it.location))
+        }
+        _ => (None, None),
+    };
+    let (crash_details, crash_frames) = peer.crash_site.details();
+    Description {
+        id: peer.identity.id(),
+        nickname: peer.identity.nickname(),
+        node: peer.identity.node(),
+        process: format!("os pid {}{host}", peer.identity.os_pid()),
+        state: format!("{state}{more}"),
+        is_running: *state == PeerState::Running,
+        has_started: peer.life.ready_at.get().is_some(),
+        has_hung: peer.crash_site.hung.get().is_some(),
+        crash,
+        crash_location,
+        crash_frames,
+        crash_details,
+        calls: Vec::new(),
+        last_err: None,
+        barriers: Vec::new(),
+        command_line: command_line(peer),
+        // Omit the option `name`, because the field `node` already contains the name.
+        options: sanitize::without_cookies(&StartOptions { name: None, ..(*peer.identity.given).clone() }.to_string()),
+        network: address::loopback_hint(peer),
+        output: peer.console.tail().lines(LINES),
+        activities: Vec::new(),
+        limits: None,
+        is_foreign: false,
+    }
+}
+
+fn doing_for(name: &str, place: Option<&str>, time: Duration) -> String {
+    let place = place.map(|place| format!(" {place}")).unwrap_or_default();
+    format!("`{name}`{place}, for {}", timeouts::tenths(time))
+}
+
+/// Returns the first [`SHOWN`] items, followed by a count of the omitted items.
+fn first(all: impl ExactSizeIterator<Item = String>) -> Vec<String> {
+    let others = all.len().saturating_sub(SHOWN);
+    let mut first: Vec<String> = all.take(SHOWN).collect();
+    if others > 0 {
+        first.push(format!("and {others} more"));
+    }
+    first
+}
+
+fn quote(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}

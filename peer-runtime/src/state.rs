@@ -1,0 +1,28 @@
+//! What the origin knows of a peer. A `handle` lasts across restarts, and each process is an `incarnation`, whose
+//! `machine` decides the steps of its life without I/O.
+//!
+//! It may use all subjects up to `faults`. It sees a scope only through the traits `Owner` and `Adopter`.
+
+pub(crate) mod address;
+pub(crate) mod boot_failure;
+pub mod condition;
+pub(crate) mod console;
+mod crash_site;
+#[cfg_attr(not(feature = "erlang"), path = "state/erlang_peer/none.rs")]
+pub(crate) mod erlang_peer;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod handle;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod identity;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod incarnation;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod life;
+pub(crate) mod machine;
+pub(crate) mod nickname;
+pub(crate) mod own_files;
+mod pause;
+pub mod peer_state;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub(crate) mod scoped_names;
+pub(crate) mod timeline;

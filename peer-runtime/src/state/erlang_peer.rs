@@ -1,0 +1,168 @@
+//! The origin's state for an Erlang node, or for a Rust node whose control connection is Erlang distribution.
+//!
+//! The shared structs store this state, and the logic in `origin/erlang` uses those structs. One module for both would
+//! form an import cycle.
+
+use std::collections::VecDeque;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicBool;
+
+use peer_base::util::mutex::Mutex;
+use peer_node::api::codec::Encoding;
+use peer_node::api::mailbox::{Message, Target};
+use peer_node::distribution::{Member, Process, encoded};
+use peer_node::protocol::wire::message::{BootSpec, Connect};
+use peer_node::term::{self, Atom, NoneAsNil, Term};
+use serde::Serialize;
+use tokio::sync::Notify;
+
+/// The origin's Erlang-specific state for one peer.
+#[derive(Debug, Default)]
+pub(crate) struct ErlangPeer {
+    pub(crate) io: IoServer,
+    /// The name that the node reports for itself. It is `nonode@nohost` if the node is not distributed.
+    pub(crate) node: OnceLock<String>,
+    /// The applications that the node's release starts during boot.
+    pub(crate) booted: Vec<Atom>,
+    /// Whether Rust's `None` is encoded as the atom `nil`.
+    pub(crate) is_none_nil: bool,
+    /// Why the node could not start.
+    pub(crate) problem: OnceLock<String>,
+    /// The Erlang process in the origin that controls the node through Erlang distribution. It is stored here until the
+    /// connection is attached.
+    pub(crate) control: Mutex<Option<(Member, Process)>>,
+    /// The path to which the node writes its crash dump.
+    pub(crate) dump: Option<PathBuf>,
+}
+
+impl ErlangPeer {
+    pub(crate) fn take_control(&self) -> Option<(Member, Process)> {
+        self.control.lock().take()
+    }
+
+    /// If a Rust node's control connection is Erlang distribution, adds the connection details to its boot
+    /// specification.
+    pub(crate) fn complete(&self, spec: BootSpec) -> BootSpec {
+        let Some((member, process)) = &*self.control.lock() else { return spec };
+        let origin = encoded::term(&Term::Pid(process.pid().clone()));
+        let connect =
+            Connect::Distribution { origin, cookie: member.cookie().to_owned(), epmd_port: member.epmd_port() };
+        // Set the host to `localhost`, so that `Peer::node` returns the node's name in the cluster.
+        BootSpec { connect, host: Some("localhost".to_owned()), ..spec }
+    }
+
+    pub(crate) fn boot_problem(&self) -> Option<String> {
+        self.problem.get().cloned()
+    }
+
+    /// Returns why Erlang would reject `name` as a module or function name, or `None` if the name is valid.
+    pub(crate) fn name_problem(name: &str) -> Option<String> {
+        term::too_long(name)
+    }
+
+    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+        if self.is_none_nil { term::append_arguments(&NoneAsNil(args), out) } else { term::append_arguments(args, out) }
+    }
+
+    /// Encodes a message as a term.
+    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, String> {
+        let to = match to {
+            Target::Name(name) => self.process(&name),
+            to => to,
+        };
+        if self.is_none_nil {
+            Message::new(to, Encoding::Term, &NoneAsNil(content))
+        } else {
+            Message::new(to, Encoding::Term, content)
+        }
+    }
+
+    /// Returns the target `{Name, Node}` for a registered process in the node. Erlang raises an error when sending to a
+    /// bare name that is not registered, but never when sending to this tuple.
+    fn process(&self, name: &str) -> Target {
+        let node = self.node.get().map_or("nonode@nohost", String::as_str);
+        Target::Term(Term::Tuple([name, node].map(|name| Term::Atom(Atom::new(name.to_owned()))).into()))
+    }
+
+    pub(crate) fn feed(&self, bytes: &[u8]) {
+        self.io.feed(bytes);
+    }
+
+    pub(crate) fn end_input(&self) {
+        self.io.end();
+    }
+
+    /// Returns the path of the node's crash dump, if that file exists.
+    pub(crate) fn dump(&self) -> Option<&Path> {
+        self.dump.as_deref().filter(|dump| dump.exists())
+    }
+
+    /// Returns the `Slogan` line of the node's crash dump, which says why the node crashed, together with the path of
+    /// the dump.
+    pub(super) fn slogan(&self) -> Option<String> {
+        let path = self.dump.as_ref()?;
+        let dump = std::fs::File::open(path).ok()?;
+        let lines = io::BufRead::lines(io::BufReader::new(dump)).map_while(Result::ok).take(10);
+        let slogan = lines.filter_map(|line| line.strip_prefix("Slogan: ").map(str::to_owned)).next();
+        Some(format!("{} (crash dump: {})", slogan.unwrap_or_default(), path.display()))
+    }
+}
+
+/// The state of a node's console.
+#[derive(Debug, Default)]
+pub(crate) struct IoServer {
+    /// Held while a request prints, so that all output stays in order.
+    pub(crate) printing: tokio::sync::Mutex<()>,
+    pub(crate) input: Mutex<FedInput>,
+    fed: Notify,
+    /// Whether input is returned as binaries instead of character lists. Elixir asks for binaries.
+    pub(crate) binary: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct FedInput {
+    /// The input characters that no request has read yet.
+    pub(crate) text: VecDeque<char>,
+    /// The first bytes of a UTF-8 character that is still incomplete.
+    partial: Vec<u8>,
+    has_ended: bool,
+}
+
+impl IoServer {
+    fn feed(&self, bytes: &[u8]) {
+        let mut input = self.input.lock();
+        let all = [&input.partial[..], bytes].concat();
+        let (text, partial) = match std::str::from_utf8(&all) {
+            Err(error) if error.error_len().is_none() => all.split_at(error.valid_up_to()),
+            _ => (&all[..], &[][..]),
+        };
+        input.text.extend(String::from_utf8_lossy(text).chars());
+        input.partial = partial.to_vec();
+        self.fed.notify_waiters();
+    }
+
+    fn end(&self) {
+        self.input.lock().has_ended = true;
+        self.fed.notify_waiters();
+    }
+
+    /// Waits until `take` extracts some text from the input. Returns `None` at the end of the input.
+    pub(crate) async fn read(&self, mut take: impl FnMut(&mut VecDeque<char>) -> Option<String>) -> Option<String> {
+        loop {
+            let fed = self.fed.notified();
+            {
+                let mut input = self.input.lock();
+                if let Some(text) = take(&mut input.text) {
+                    return Some(text);
+                }
+                if input.has_ended {
+                    let rest: String = input.text.drain(..).collect();
+                    return (!rest.is_empty()).then_some(rest);
+                }
+            }
+            fed.await;
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! Which peer a process belongs to, and how it was started.
+
+use std::ffi::OsString;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant};
+
+use peer_base::diag::node_id::NodeId;
+use peer_base::util::mutex::Mutex;
+use peer_base::util::setting;
+use peer_base::util::timeouts::HALT;
+
+use super::nickname;
+use crate::hosts::HostLease;
+use crate::options::kind::PeerKind;
+use crate::options::{Shutdown, StartOptions};
+
+/// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
+const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
+
+pub struct Identity {
+    /// The name of the peer, with its host if another peer of the scope has the same name.
+    pub name: Arc<str>,
+    /// The expression by which the test's source code refers to the peer, such as `nodes[1]`.
+    pub(crate) label: Option<Arc<str>>,
+    pub(crate) kind: PeerKind,
+    /// The options in effect.
+    pub(crate) options: Arc<StartOptions>,
+    /// The options that the user has set.
+    pub(crate) given: Arc<StartOptions>,
+    pub(crate) command_line: Arc<[OsString]>,
+    /// The path of the peer's own directory on the peer's host.
+    pub(crate) directory: Option<OsString>,
+    /// When the process was spawned.
+    pub since: Instant,
+    /// The full name. The origin guesses it until the node reports it.
+    pub(crate) node: Mutex<String>,
+    /// The process id. If the node is started through a command prefix, this is the id of the prefix process until the
+    /// node reports its own id.
+    pub(crate) os_pid: AtomicU32,
+}
+
+impl Identity {
+    pub(crate) fn loan(&self) -> Option<crate::options::loan::Loan> {
+        self.options.loan.clone()
+    }
+
+    pub(crate) fn is_tool(&self) -> bool {
+        self.kind == PeerKind::Tool
+    }
+
+    pub(crate) fn id(&self) -> NodeId {
+        NodeId { name: Arc::clone(&self.name), label: self.label.clone() }
+    }
+
+    pub(crate) fn nickname(&self) -> String {
+        nickname::of(&self.name, &self.options)
+    }
+
+    pub(crate) fn node(&self) -> String {
+        self.node.lock().clone()
+    }
+
+    pub(crate) fn os_pid(&self) -> u32 {
+        self.os_pid.load(Ordering::Relaxed)
+    }
+
+    /// Returns the `HostLease` through which the peer's host is cleaned up, or `None` if the peer runs on this machine.
+    pub(crate) fn host_lease(&self) -> Option<HostLease> {
+        HostLease::of(&self.options)
+    }
+
+    /// How long a stop may take before the process is killed.
+    pub(crate) fn grace(&self) -> Duration {
+        setting::extended(match self.options.shutdown {
+            Shutdown::Close => EXIT_AFTER_CLOSE,
+            Shutdown::Halt => HALT,
+            // This limit is an assertion of the test.
+            Shutdown::Graceful(within) => return within,
+            Shutdown::HaltWithin(within) | Shutdown::Signal(_, within) => within,
+        })
+    }
+}

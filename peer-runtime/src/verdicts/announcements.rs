@@ -1,0 +1,273 @@
+//! Turns the crash reports in the output of one process into incidents, and knows whether they announce its end.
+//!
+//! A report is no proof that the process ends, so it only delays a request such as a stop. If the process then dies in
+//! the way that fits the report, its death counts as announced before the request, and the request does not excuse it.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use peer_base::diag::reason::Reason;
+use peer_base::util::timeouts::LOOK_AT_CRASH;
+
+use super::incident::PrintedCrash;
+use crate::options::Crashes;
+use crate::output::crashes::{Fate, Found, Kind, Reader, Report, Sign};
+use crate::output::journal::Source;
+
+/// How many distinct reports of one process can delay a request.
+const SITES: usize = 64;
+
+/// How long the reset of a server may take. PostgreSQL gives its children 5 s, and then kills them.
+pub(crate) const RESET: Duration = Duration::from_secs(15);
+
+pub(crate) struct Announcements {
+    node: Arc<str>,
+    pid: u32,
+    crashes: Option<Crashes>,
+    /// The reader of each of the two output streams, with the report that it has found last.
+    streams: [(Reader, Option<Arc<PrintedCrash>>); 2],
+    /// Whether the origin has requested the end of the process.
+    is_asked: bool,
+    /// The first report, if it came before that request.
+    first: Option<Arc<PrintedCrash>>,
+    /// The newest report, and whether it came before that request.
+    newest: Option<(Arc<PrintedCrash>, bool)>,
+    /// Whether the node began to halt before that request.
+    has_halted: bool,
+    /// The sites of the earlier reports. The process has survived those, so they announce nothing.
+    survived: HashSet<String>,
+    /// The last Rust panic with a new site.
+    panic: Option<Arc<PrintedCrash>>,
+    /// When the process last printed a line like the error of Rust's `main`.
+    error_line: Option<Instant>,
+    /// When the process last announced that it may end.
+    may_end: Option<Instant>,
+    /// When the server began a reset that it has not finished.
+    reset: Option<Instant>,
+}
+
+impl Announcements {
+    pub(crate) fn new(node: Arc<str>, pid: u32, crashes: Option<Crashes>) -> Self {
+        let (streams, is_asked, first, newest, has_halted, survived, panic, error_line, may_end) = Default::default();
+        Self {
+            node,
+            pid,
+            crashes,
+            streams,
+            is_asked,
+            first,
+            newest,
+            has_halted,
+            survived,
+            panic,
+            error_line,
+            may_end,
+            reset: None,
+        }
+    }
+
+    /// Reads more output, or the incomplete last line if `bytes` is empty. Returns the reports that have begun, or `None`
+    /// if no report has begun or changed.
+    pub(crate) fn read(&mut self, source: Source, bytes: &[u8]) -> Option<Vec<Arc<PrintedCrash>>> {
+        let (stream, mut all, mut begun) = (source as usize, Vec::new(), Vec::new());
+        match bytes {
+            [] => self.streams[stream].0.finish(&mut |found| all.push(found)),
+            _ => self.streams[stream].0.read(bytes, &mut |found| all.push(found)),
+        }
+        let has_found = !all.is_empty();
+        for found in all {
+            match (found, self.streams[stream].1.clone()) {
+                (Found::New(report), _) => {
+                    let printed = self.begin(report);
+                    begun.push(Arc::clone(self.streams[stream].1.insert(printed)));
+                }
+                (Found::Revised(report), Some(printed)) => {
+                    self.note(&report, &printed);
+                    *printed.report.lock() = Some(report);
+                }
+                (Found::Withdrawn, Some(printed)) => *printed.report.lock() = None,
+                (Found::Sign(Sign::Error), _) => self.error_line = Some(Instant::now()),
+                (Found::Sign(Sign::ResetBegins), _) => self.reset = Some(Instant::now()),
+                (Found::Sign(Sign::ResetEnds), _) => self.reset = None,
+                (_, None) => {}
+            }
+        }
+        has_found.then_some(begun)
+    }
+
+    fn begin(&mut self, report: Report) -> Arc<PrintedCrash> {
+        let printed = Arc::new(PrintedCrash::new(Arc::clone(&self.node), self.crashes, report.clone()));
+        if !self.is_asked {
+            self.first.get_or_insert_with(|| Arc::clone(&printed));
+        }
+        if !report.is_follow_up() {
+            let previous = self.newest.replace((Arc::clone(&printed), !self.is_asked));
+            let site = previous.and_then(|(previous, _)| previous.report()).map(|previous| previous.site());
+            self.survived.extend(site.filter(|_| self.survived.len() < SITES));
+        }
+        self.note(&report, &printed);
+        printed
+    }
+
+    fn note(&mut self, report: &Report, printed: &Arc<PrintedCrash>) {
+        // The site of a traceback is known only with its last line.
+        let has_site = report.location.is_some() || !report.message.is_empty();
+        let is_new = has_site && self.survived.len() < SITES && !self.survived.contains(&report.site());
+        if is_new && report.kind == Kind::Panic {
+            self.panic = Some(Arc::clone(printed));
+        }
+        if (is_new || report.is_follow_up()) && report.fate != Fate::Survives {
+            self.may_end = self.may_end.max(Some(printed.at));
+        }
+    }
+
+    /// Records that the node has begun to call `exit`.
+    pub(crate) fn halt(&mut self) {
+        if !self.is_asked {
+            (self.has_halted, self.may_end) = (true, Some(Instant::now()));
+        }
+    }
+
+    /// Records that the origin requests the end of the process. What the process prints from now on may follow from
+    /// that request.
+    pub(crate) fn record_end_request(&mut self) {
+        self.is_asked = true;
+    }
+
+    /// Whether the process has recently announced that it may end.
+    pub(crate) fn may_end(&self) -> bool {
+        is_recent(self.may_end)
+    }
+
+    /// Whether the server has lost a child, and has yet to show whether it survives that.
+    pub(crate) fn is_in_reset(&self) -> bool {
+        self.reset.is_some_and(|since| since.elapsed() < RESET)
+    }
+
+    /// Whether a thread has recently panicked. Its hook may still be printing the backtrace, and abort afterwards.
+    pub(crate) fn may_be_panicking(&self) -> bool {
+        self.panic.as_ref().is_some_and(|it| is_recent(Some(it.at)) && !it.is_received.load(Ordering::Acquire))
+    }
+
+    /// Whether the first report was a panic or an exception outside of a call, which the process has survived.
+    pub(crate) fn has_survived_first_error(&self) -> bool {
+        let is_accounted_for =
+            |it: &PrintedCrash| it.is_received.load(Ordering::Acquire) || it.is_fatal.load(Ordering::Acquire);
+        let first = self.first.as_ref().filter(|it| !is_accounted_for(it)).and_then(|it| it.report());
+        first.is_some_and(|report| matches!(report.kind, Kind::Panic | Kind::Exception))
+    }
+
+    pub(crate) fn is_asked(&self) -> bool {
+        self.is_asked
+    }
+
+    /// Returns the newest report, if a process that dies of it ends with `exit`.
+    pub(crate) fn explaining(&self, exit: &Reason) -> Option<(&Arc<PrintedCrash>, Report)> {
+        let (printed, _) = self.newest.as_ref().filter(|(it, _)| !it.is_received.load(Ordering::Acquire))?;
+        Some((printed, printed.report().filter(|report| report.explains(exit) || self.is_doomed_by(report))?))
+    }
+
+    /// Returns the report of the crash of which the process has just died with `exit`. It may have survived an older one.
+    pub(crate) fn fatal(&self, exit: &Reason) -> Option<&Arc<PrintedCrash>> {
+        let (printed, report) = self.explaining(exit)?;
+        (is_recent(Some(printed.at)) || self.is_doomed_by(&report)).then_some(printed)
+    }
+
+    /// Whether the process announced the end with `exit` before the origin requested one.
+    pub(crate) fn announce(&self, exit: &Reason) -> bool {
+        let is_before_request = self.newest.as_ref().is_some_and(|(_, is_before)| *is_before);
+        self.has_halted || is_before_request && self.fatal(exit).is_some()
+    }
+
+    /// Whether a server has died without a report, but clearly of its own error. For a tool, or in a boot, such an error
+    /// is a normal result.
+    pub(crate) fn has_failed_unasked(&self, exit: &Reason) -> bool {
+        let has_error = is_recent(self.error_line) || self.is_in_reset();
+        !self.is_asked && (exit.shows_crash_signal() || *exit == Reason::Exited(1) && has_error)
+    }
+
+    fn is_doomed_by(&self, report: &Report) -> bool {
+        report.fate == Fate::Ends(self.pid)
+    }
+}
+
+fn is_recent(time: Option<Instant>) -> bool {
+    time.is_some_and(|time| time.elapsed() < LOOK_AT_CRASH)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PANICKED: Reason = Reason::Exited(101);
+    const MAIN: &str = "thread 'main' panicked at src/kv.rs:3:4:\nno quorum\n";
+
+    fn after(text: &str) -> Announcements {
+        let mut announcements = Announcements::new("kv".into(), 7, None);
+        announcements.read(Source::Console, text.as_bytes());
+        announcements
+    }
+
+    #[test]
+    fn only_a_report_before_the_request_announces_the_end() {
+        let mut early = after(MAIN);
+        early.record_end_request();
+        assert!(early.announce(&PANICKED) && !early.announce(&Reason::Killed(15)));
+        let mut late = after("");
+        late.record_end_request();
+        late.read(Source::Stderr, MAIN.as_bytes());
+        late.halt();
+        assert!(!late.announce(&PANICKED) && late.fatal(&PANICKED).is_some());
+    }
+
+    #[test]
+    fn an_error_in_the_log_does_not_announce_a_failure_of_the_stop() {
+        let mut announcements = after("Error: bad request\n");
+        assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
+        announcements.record_end_request();
+        assert!(!announcements.has_failed_unasked(&Reason::Exited(1)));
+    }
+
+    #[test]
+    fn a_crash_signal_before_the_request_is_a_failure_also_as_the_status_of_a_shell() {
+        let has_failed = |exit| after("").has_failed_unasked(&exit);
+        assert!(has_failed(Reason::Killed(6)) && has_failed(Reason::Exited(134)) && !has_failed(Reason::Exited(143)));
+    }
+
+    #[test]
+    fn a_certain_death_is_announced_whatever_ends_the_process() {
+        let killed = |text| after(text).announce(&Reason::Killed(9));
+        assert!(killed("==7==ERROR: AddressSanitizer: SEGV\n"));
+        assert!(!killed("==8==ERROR: AddressSanitizer: SEGV\n"), "a child has printed it");
+    }
+
+    #[test]
+    fn a_site_that_the_process_has_survived_delays_no_request() {
+        let mut announcements = after(MAIN);
+        assert!(announcements.may_end() && !after(&MAIN.replace("main", "kv")).may_end());
+        (announcements.may_end, announcements.panic) = (None, None);
+        assert_eq!(announcements.read(Source::Console, MAIN.as_bytes()).unwrap().len(), 1);
+        assert!(!announcements.may_end() && !announcements.may_be_panicking());
+    }
+
+    #[test]
+    fn a_reset_is_no_incident_and_lasts_until_the_server_starts_again() {
+        let mut announcements = after("");
+        let begun = announcements.read(Source::Console, b"[7] LOG:  terminating any other active server processes\n");
+        assert!(begun.unwrap().is_empty() && announcements.is_in_reset() && !announcements.may_end());
+        assert!(announcements.has_failed_unasked(&Reason::Exited(1)));
+        announcements.read(Source::Console, b"[7] LOG:  all server processes terminated; reinitializing\n");
+        assert!(!announcements.is_in_reset());
+    }
+
+    #[test]
+    fn the_notice_of_an_abort_leaves_the_panic_as_the_cause() {
+        let notice =
+            "thread 'kv' panicked at library/core/src/panicking.rs:1:1:\npanic in a function that cannot unwind\n";
+        let announcements = after(&(MAIN.replace("main", "kv") + notice));
+        assert!(announcements.may_end());
+        assert_eq!(announcements.explaining(&Reason::Killed(6)).unwrap().1.message, "no quorum");
+    }
+}

@@ -1,0 +1,259 @@
+//! An incident: anything abnormal that this library has seen in a peer, or a check that tested nothing.
+
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+
+use peer_base::diag::location::Location;
+use peer_base::diag::reason::Reason;
+use peer_base::util::mutex::Mutex;
+use peer_report::facts::leak::Leak;
+use serde::{Deserialize, Serialize};
+
+use super::caveat::Caveat;
+use super::unexpected_exit::UnexpectedExit;
+use super::verdict::{self, Concern, Context, DecidedBy, End, Facts, Judgement, Printed};
+use super::warning::{Policy, Warning};
+use crate::options::Crashes;
+use crate::output::crashes::{Kind, Report};
+
+#[derive(Clone, Debug)]
+pub enum Incident {
+    Exit(Arc<UnexpectedExit>),
+    Printed(Arc<PrintedCrash>),
+    /// The keeper saw that the descendant `name` of a peer died of a crash signal.
+    Child {
+        node: String,
+        name: String,
+        reason: Reason,
+        crashes: Option<Crashes>,
+    },
+    /// A peer of the node `node` crashed. The time `started` tells the processes of that node apart.
+    Inner {
+        node: Arc<str>,
+        started: Instant,
+        crash: InnerCrash,
+        crashes: Option<Crashes>,
+    },
+    Leak(Leak),
+    Caveat(Caveat),
+}
+
+/// The unnoticed crash of a peer that a node has started, as that node reports it to its origin.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct InnerCrash {
+    pub(crate) text: String,
+    pub(crate) location: Option<Location>,
+    /// The signal that has killed the peer, or else its exit status.
+    pub(crate) status: (Option<i32>, i32),
+}
+
+impl InnerCrash {
+    /// The mailbox to which a node sends the whole list, whenever that changes.
+    pub(crate) const MAILBOX: &str = "peer:inner-crashes";
+
+    pub(crate) fn of(failure: &Judged) -> Option<Self> {
+        let status = match &failure.incident {
+            Incident::Exit(exit) => match exit.ending.exit {
+                Reason::Killed(signal) => (Some(signal), 0),
+                Reason::Exited(status) => (None, status),
+                _ => (None, 1),
+            },
+            Incident::Inner { crash, .. } => crash.status,
+            _ => return None,
+        };
+        Some(Self { text: failure.to_string(), location: failure.location(), status })
+    }
+}
+
+/// Which steps of the end of its scope came before an incident, and may have caused it.
+#[derive(Clone, Copy)]
+pub(crate) struct Follows {
+    pub(super) scope_end: bool,
+    pub(super) teardown: bool,
+    pub(super) broken_wait: bool,
+}
+
+/// The report of a panic, an exception or a crash in the output of a peer.
+#[derive(Debug)]
+pub struct PrintedCrash {
+    pub node: Arc<str>,
+    /// When the first line arrived.
+    pub at: Instant,
+    /// The peer's own option `crashes`.
+    crashes: Option<Crashes>,
+    /// Later lines complete it, or show that it is no crash after all.
+    pub(crate) report: Mutex<Option<Report>>,
+    /// Whether the test received this panic as the error of a call.
+    pub is_received: AtomicBool,
+    /// Whether the process died of it.
+    pub is_fatal: AtomicBool,
+}
+
+impl PrintedCrash {
+    pub(crate) fn new(node: Arc<str>, crashes: Option<Crashes>, report: Report) -> Self {
+        let (is_received, is_fatal) = Default::default();
+        Self { node, at: Instant::now(), crashes, report: Mutex::new(Some(report)), is_received, is_fatal }
+    }
+
+    pub fn report(&self) -> Option<Report> {
+        self.report.lock().clone()
+    }
+
+    fn facts(&self, follows: Follows) -> Option<Printed> {
+        let kind = self.report.lock().as_ref().filter(|report| !report.is_follow_up())?.kind;
+        Some(Printed {
+            kind: Warning::of_report(kind),
+            is_received: self.is_received.load(Ordering::Acquire),
+            is_fatal: self.is_fatal.load(Ordering::Acquire),
+            follows_broken_barrier: follows.scope_end,
+            may_follow_broken_barrier: follows.broken_wait,
+            is_rust_panic: kind == Kind::Panic,
+            crashes: self.crashes,
+        })
+    }
+}
+
+impl Incident {
+    /// Gives the facts to [`verdict::judge`]. An incident that has been withdrawn has none.
+    pub(super) fn verdict(&self, follows: Follows, context: Context, policy: Policy) -> Judgement {
+        let judge = |facts: Facts<'_>| verdict::judge(facts, context, policy);
+        let facts = match self {
+            Self::Exit(exit) => {
+                return exit.with_facts(Instant::now(), follows.scope_end, |end| {
+                    judge(Facts::End(End { follows_teardown: follows.teardown, ..end }))
+                });
+            }
+            Self::Printed(printed) => printed.facts(follows).map(Facts::Printed),
+            Self::Child { crashes, .. } => Some(Facts::Child { crashes: *crashes }),
+            Self::Inner { crashes, crash: InnerCrash { status: (signal, status), .. }, .. } => {
+                let (exit, crashes) = (&signal.map_or(Reason::Exited(*status), Reason::Killed), *crashes);
+                return judge(Facts::Inner {
+                    crashes,
+                    exit,
+                    is_late: follows.scope_end,
+                    follows_teardown: follows.teardown,
+                });
+            }
+            Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
+            Self::Caveat(caveat) => {
+                caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
+            }
+        };
+        facts.map_or(Judgement::Asked, judge)
+    }
+
+    /// The name of the peer, unless the incident is about a check of the test.
+    pub fn node(&self) -> Option<&str> {
+        match self {
+            Self::Exit(exit) => Some(&exit.node),
+            Self::Printed(printed) => Some(&printed.node),
+            Self::Child { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
+            Self::Inner { node, .. } => Some(node),
+            Self::Caveat(caveat) => caveat.doubt().crashed_node(),
+        }
+    }
+}
+
+/// An incident that is not silent.
+#[derive(Clone, Debug)]
+pub struct Judged {
+    pub incident: Incident,
+    pub verdict: Judgement,
+    /// Whether it happened in a check of an exploration.
+    pub(crate) is_in_check: bool,
+    pub(crate) decided_by: Option<DecidedBy>,
+    pub dropped: Option<Dropped>,
+}
+
+/// What a test dropped just before a peer exited, which may be the reason for that exit.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Dropped {
+    /// The guard of this server.
+    Server(Arc<str>),
+    /// Its local variables, because it was returning.
+    Variables,
+}
+
+impl fmt::Display for Dropped {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Server(node) => write!(
+                f,
+                "the test had just dropped `{node}`, which may be the reason; drop a server after those that need it"
+            ),
+            Self::Variables => f.write_str(
+                "it exited as the test returned, so the reason may be that the test dropped something that it needs, \
+                 such as a directory or a connection",
+            ),
+        }
+    }
+}
+
+impl Judged {
+    /// Where the node has panicked or crashed, if that is known.
+    pub fn location(&self) -> Option<Location> {
+        match &self.incident {
+            Incident::Exit(exit) => exit.location().cloned(),
+            Incident::Printed(printed) => Location::parse(&printed.report()?.location?),
+            Incident::Inner { crash, .. } => crash.location.clone(),
+            _ => None,
+        }
+    }
+
+    pub fn fails(&self) -> bool {
+        matches!(self.verdict, Judgement::Fails(_))
+    }
+
+    pub(super) fn concern(&self) -> Option<Concern> {
+        match self.verdict {
+            Judgement::Warns(concern) => Some(concern),
+            Judgement::Fails(concern) => concern,
+            Judgement::Asked => None,
+        }
+    }
+
+    /// The kind of warning, or `None` for a failure that no test can allow.
+    pub fn kind(&self) -> Option<Warning> {
+        self.concern().map(Concern::kind)
+    }
+}
+
+/// Formats the incident in one line.
+impl fmt::Display for Judged {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.is_in_check {
+            f.write_str("in a check of the exploration, ")?;
+        }
+        match &self.decided_by {
+            Some(DecidedBy::Strict(test)) => write!(f, "during the strict test `{test}`, ")?,
+            Some(DecidedBy::Excusing(test)) => write!(f, "excused by `{test}` while other tests shared the server: ")?,
+            None => {}
+        }
+        match &self.incident {
+            Incident::Exit(exit) => exit.fmt(f)?,
+            Incident::Printed(printed) => {
+                printed.report().iter().try_for_each(|it| write!(f, "`{}` {it}", printed.node))?
+            }
+            Incident::Child { node, name, reason, .. } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
+            Incident::Inner { node, crash, .. } => write!(f, "among the peers of `{node}`, {}", crash.text)?,
+            Incident::Leak(leak) => leak.fmt(f)?,
+            Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
+        }
+        if let Some(dropped @ Dropped::Server(_)) = &self.dropped {
+            return write!(f, "; {dropped}");
+        }
+        f.write_str(match self.concern() {
+            Some(Concern::UnreadExit) => "; the test neither requested nor read this exit",
+            Some(Concern::InFinalStop) => "; this happened after the test had ended",
+            Some(Concern::InTeardown) => "; the test had dropped another server, which may be the reason",
+            Some(Concern::InFirstBoot) => "; the test learned only that the start had failed",
+            Some(Concern::Unlinked) => "; it is not linked to a test",
+            Some(Concern::SeenOnlyAsError) => "; the test learned of this exit only through a failed call or wait",
+            Some(Concern::NotAsRequested) => "; the test tried to end it in another way",
+            Some(Concern::AfterBrokenBarrier) => "; its test had ended while it waited at a barrier",
+            Some(Concern::UnusualStop | Concern::Tolerated | Concern::Other(_)) | None => "",
+        })
+    }
+}

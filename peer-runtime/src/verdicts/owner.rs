@@ -1,0 +1,54 @@
+//! The events that are reported to the owner of a peer, which is its scope. A node reports events about itself in the
+//! same way.
+//!
+//! The modules `origin` and `node` do not depend on scopes. They reach their owner only through these traits.
+
+use std::sync::Arc;
+
+use peer_base::diag::reason::Reason;
+use peer_node::api::barrier::BarrierGate;
+use peer_node::api::mailbox::Message;
+
+use super::caveat::Caveat;
+use super::fault_band::FaultBand;
+use super::incidents::Incidents;
+use super::observation::Observations;
+
+/// Receives events about peers. In a node, it receives events about the node itself.
+pub trait PeerEvents: Send + Sync {
+    fn event(&self, name: &str, event: PeerEvent<'_>);
+}
+
+pub enum PeerEvent<'a> {
+    /// The peer is about to start, and has this label.
+    Labelled(&'a Arc<str>),
+    /// The peer printed these bytes.
+    Console(&'a [u8]),
+    /// The peer's output has ended.
+    ConsoleEnd,
+    /// A note to add to the peer's console.
+    Note(&'a str),
+    /// A note for the peer's console about a fault that the test has injected.
+    Fault(&'a str),
+    /// The peer sent this message. In a node, the event means that the origin sent the message to the node.
+    Message(Message),
+    /// The test has injected a fault that lasts for a period of time, such as a partition.
+    Band(&'a FaultBand),
+    /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
+    Crashed(String),
+    /// A warning that the test may check less than it seems to, for example because an injected fault had no effect.
+    /// The warning is printed even if the test passes.
+    Caveat(Caveat),
+    /// The end of the peer has been observed, or the peer has reported on the crashes of its own peers.
+    VerdictMayChange,
+    /// The peer is down. The fields hold its full name, the reason and its last output. If a wait at a barrier fails as
+    /// a result, the receiver of this event records that error in `observations`.
+    Down { node: &'a str, reason: &'a Reason, output: &'a str, observations: &'a Observations },
+}
+
+pub trait Owner: PeerEvents + BarrierGate {
+    fn incidents(&self) -> &Incidents;
+
+    /// Whether the test's own code will see an error that is returned to the current caller.
+    fn errors_reach_test(&self) -> bool;
+}

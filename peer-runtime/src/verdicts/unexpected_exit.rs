@@ -1,0 +1,104 @@
+//! The record of a process that exited without being asked to, or that did not stop as usual.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
+
+use super::ending::{Cause, Ending};
+use super::observation::{Observation, Observations};
+use super::verdict::{self, Bond, Context, End, Facts, Judgement, Traits};
+use super::warning::Policy;
+use crate::options::Crashes;
+use crate::output::explanation::{Explanation, explained};
+
+/// A peer exit that the test did not request, or that did not happen in the way that the test requested.
+#[derive(Debug)]
+pub struct UnexpectedExit {
+    /// The name of the peer.
+    pub node: String,
+    pub ending: Ending,
+    pub(crate) explanation: Option<Explanation>,
+    /// When the process began to exit.
+    pub at: Instant,
+    pub(crate) peer: Traits,
+    pub observations: Arc<Observations>,
+}
+
+impl UnexpectedExit {
+    /// Passes the facts about this exit to `decide`, with what the test had observed by `time`.
+    pub(crate) fn with_facts<T>(&self, time: Instant, is_late: bool, decide: impl FnOnce(End<'_>) -> T) -> T {
+        decide(End {
+            ending: &self.ending,
+            peer: self.peer,
+            is_late,
+            follows_teardown: false,
+            observed: &self.observations.until(time),
+        })
+    }
+
+    /// The verdict at `time`, if the peer were linked and no policy were set. It shows what the test knew by then.
+    pub(crate) fn plain_verdict(&self, time: Instant) -> Judgement {
+        let peer = Traits { bond: Bond::Linked, crashes: None, ..self.peer };
+        self.with_facts(time, false, |end| {
+            verdict::judge(Facts::End(End { peer, ..end }), Context::Test, Policy::default())
+        })
+    }
+
+    /// Whether this is a crash of which the test knows nothing.
+    pub fn is_unknown_crash(&self) -> bool {
+        self.plain_verdict(Instant::now()) == Judgement::Fails(None)
+    }
+
+    /// Whether this is the exit of a tool that has simply finished, or whose output the test reads.
+    pub(crate) fn is_result(&self) -> bool {
+        self.peer.is_tool && !self.is_crash() || self.with_facts(Instant::now(), false, |end| end.is_result())
+    }
+
+    /// The source location of the fatal panic or crash.
+    pub fn location(&self) -> Option<&peer_base::diag::location::Location> {
+        self.explanation.as_ref()?.location.as_ref()
+    }
+
+    pub fn is_crash(&self) -> bool {
+        self.ending.cause() != Cause::Finished
+    }
+
+    /// Whether the peer's own option `crashes` says to ignore its exits.
+    pub fn is_ignored(&self) -> bool {
+        self.peer.crashes == Some(Crashes::Ignore)
+    }
+
+    pub fn was_stopping(&self) -> bool {
+        matches!(self.ending.cause(), Cause::FailedStop | Cause::UnusualStop)
+    }
+
+    /// Whether the peer was killed because its stop took too long.
+    pub fn has_hung(&self) -> bool {
+        self.was_stopping() && self.ending.requests.stop.as_ref().is_some_and(|stop| stop.exceeded.is_some())
+    }
+
+    /// Describes the exit in one line, without the node name: `went down: exit status 3`.
+    pub fn what_happened(&self) -> String {
+        let what = if self.was_stopping() { "did not stop gracefully" } else { "went down" };
+        format!("{what}: {}", explained(&self.ending.exit, self.explanation.as_ref()))
+    }
+
+    /// Whether this exit can explain a test failure at `time`. It can if the peer had exited by then and the test had
+    /// not noticed.
+    pub fn may_explain(&self, time: Instant) -> bool {
+        let is_unknown = match self.is_crash() {
+            true => self.plain_verdict(time) == Judgement::Fails(None),
+            false => {
+                self.observations.until(time).iter().all(|it| matches!(it, Observation::Output | Observation::Attempt))
+            }
+        };
+        self.at <= time && is_unknown
+    }
+}
+
+/// Formats the exit in one line.
+impl fmt::Display for UnexpectedExit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "`{}` {}", self.node, self.what_happened())
+    }
+}

@@ -1,0 +1,223 @@
+//! The kinds of warnings, and what a test has decided about them.
+
+use std::fmt;
+
+use peer_base::util::setting;
+use serde::{Deserialize, Serialize};
+
+use super::caveat::Doubt;
+use crate::options::Crashes;
+use crate::output::crashes::Kind;
+
+/// A kind of warning: a line such as `warning (panic): ..` that a passing test prints. In strict mode, a warning fails
+/// its test.
+///
+/// A test expects a kind of warning with [`allow`](crate::allow), or with `#[peer_test(allow = ["panic"])]`. The
+/// attribute takes the name of the kind in lower case. An allowed warning is silent. A group passes `strict` and
+/// `allow` on to its tests.
+///
+/// Warnings appear under libtest, nextest and `peer::main!()`. JSON and JUnit reports have them as the comments of the
+/// test. In strict mode under a nemesis, a warning about one of its nodes fails the test at once, so the workload must
+/// already be waiting for an exit that it expects.
+///
+/// [`Crashes`] has the rules for crashes, guards and peers that several tests share.
+///
+/// ```
+/// assert_eq!(peer::Warning::Panic.to_string(), "panic");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum Warning {
+    /// A server exited with status 0, or a tool with another status, and the test neither requested nor read that.
+    ///
+    /// This kind also says that the node of a custom fault went down after that fault had ended, because another fault
+    /// may have delayed the exit.
+    Exit,
+    /// A peer ended in an unusual way while it was being stopped, or its stop needed SIGKILL.
+    /// [`Shutdown`](crate::Shutdown) lists the usual ends.
+    ///
+    /// This kind also covers a peer that fails while the peers stop at the end of the test, or after a guard
+    /// has ended another server as the test returned.
+    Stop,
+    /// A peer crashed, but that does not fail the test, for one of these reasons:
+    /// - The peer is not linked, or the option `crashes` or `peer_down` tolerates its crash.
+    /// - The test has seen the crash only as the error of a call, a barrier or a wait for a line.
+    /// - The peer crashed during its first boot, and the test has handled the error of the start.
+    /// - The test has read the crash only after it had tried to end the peer in another way.
+    Crash,
+    /// A peer printed a panic or an exception, and survived it.
+    ///
+    /// A panic is silent if the test receives it as the error of a call. It is also silent in a node that was waiting
+    /// at a barrier when the test ended. If that node outlives the test, its first panic before another wait is
+    /// printed, but does not fail a strict run.
+    Panic,
+    /// A child process of a peer crashed.
+    Child,
+    /// A sanitizer reported an error. This warns even if the test expects the exit.
+    Sanitizer,
+    /// A peer leaked a process, a container, a pod or a job.
+    ///
+    /// A peer that was killed by a signal had no time to end its children. For such a node, only the processes outside
+    /// its process group count. For such a program, only those count that cannot be killed.
+    Leak,
+    /// This library could not find out whether a peer was already crashing when the test ended it.
+    Inspection,
+    /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an answer that may mean
+    /// "not yet", such as `Ok(None)`.
+    Answer,
+    /// A history proves less than it seems to:
+    /// - It has operations that no `check` or `verdict` has seen.
+    /// - A client had no success after the last fault of the nemesis, or in the second half of `lasting`, and none
+    ///   later.
+    /// - Most operations failed during a whole recovery time of the nemesis, and fewer than 20 succeeded.
+    /// - A client's last read of a set or a log was incomplete, and did not count.
+    /// - `finally` did not restart a peer that the test had killed, because another peer has taken its name.
+    /// - Every read of the transactions returned an empty list.
+    History,
+    /// A fault never ran, or had no effect:
+    /// - The workload of the nemesis ended before the fault, or the fault's nodes were down or silenced by
+    ///   another fault each time.
+    /// - The event for which a fault waited never occurred.
+    /// - A role of the default faults or of a schedule with `repeat`, or any role in a campaign, never had a node.
+    /// - The default faults had no power loss, because only some nodes have disks.
+    /// - Faults that were to overlap did not.
+    /// - A network fault met no traffic, or a disk fault met no sync or no write.
+    /// - No process read a clock during its fault, or noticed a skip.
+    /// - The simulated network was overloaded, and lost frames that no fault had dropped.
+    /// - A power loss met an empty directory, or no node had synced a file in its directory.
+    /// - A power loss did not test a file that the node syncs outside its directory, or opens with `O_SYNC` or
+    ///   `O_DSYNC`.
+    /// - No torn power loss of a node met an unsynced change.
+    /// - No page of a file stayed dropped, because the node shifted that file's data before or after a sync failed.
+    Fault,
+    /// An exploration proves less than it seems to:
+    /// - It skipped crash states, usually because its budget ended.
+    /// - Its workload never called `acks.record`.
+    /// - A file in the test's `priv_dir()` changed during the workload, and is in no peer's directory.
+    Exploration,
+    /// The option `files` left out a symbolic link, or a restart did not copy a changed file.
+    Files,
+    /// The program of a peer is older than its sources, or [`cargo_bin`](crate::cargo_bin) cannot build it with the
+    /// features of the run.
+    Outdated,
+    /// After a clock was changed, a process or a kind of timer did not follow it. Allowing [`Fault`](Self::Fault) also
+    /// allows this kind.
+    Clock,
+}
+
+impl Warning {
+    pub(crate) fn of_report(kind: Kind) -> Self {
+        match kind {
+            Kind::Panic | Kind::Exception => Self::Panic,
+            Kind::Sanitizer => Self::Sanitizer,
+            // The peer has survived the abort, so one of its children has printed the message.
+            Kind::Abort | Kind::Child => Self::Child,
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn of_doubt(doubt: &Doubt) -> Self {
+        use Doubt::*;
+        match doubt {
+            LeftLate { .. } => Self::Exit,
+            Killed { .. } => Self::Stop,
+            NotInspected { .. } => Self::Inspection,
+            UnclearAnswer { .. } => Self::Answer,
+            UncheckedHistory { .. } | InHistory(_) | SilentClient { .. } | Trickle { .. } | NotRestarted(_) => {
+                Self::History
+            }
+            FaultNotRun(_) | FaultIdle(_) | TriggerNotFired(_) | LaneAlone(_) | OverlapMissed { .. } => Self::Fault,
+            RoleNotFound(_) | PowerLossLeftOut(_) | NoTraffic(_) | Overload { .. } => Self::Fault,
+            NoSync { .. } | NoWrite(_) | NoFile(_) | NoTear(_) | NothingSynced => Self::Fault,
+            FileOutside { .. } | ExemptFile { .. } | SparedPages { .. } => Self::Fault,
+            ClockNotRead(_) | SkipNotRead(_) => Self::Fault,
+            ClockMissed { .. } | ClockNotFollowed { .. } => Self::Clock,
+            NothingAcknowledged | StrayFile(_) | StatesSkipped { .. } => Self::Exploration,
+            FileNotCopied { .. } | LinkNotCopied { .. } => Self::Files,
+            Outdated(_) => Self::Outdated,
+        }
+    }
+
+    /// Tells the user of a strict test how to expect these kinds.
+    #[doc(hidden)]
+    pub fn hint(kinds: &[Self]) -> String {
+        let names: Vec<_> = kinds.iter().map(|kind| format!("\"{kind}\"")).collect();
+        let calls: Vec<_> = kinds.iter().map(|kind| format!("`peer::allow(peer::Warning::{kind:?})`")).collect();
+        let (names, calls) = (names.join(", "), calls.join(" and "));
+        format!(
+            "strict mode forbids warnings; to expect this, call {calls}, or write `#[peer_test(allow = [{names}])]`"
+        )
+    }
+
+    /// Whether this kind says that a pass proves less than it seems to. Without a pass, it says nothing.
+    #[doc(hidden)]
+    pub fn is_about_pass(self) -> bool {
+        matches!(self, Self::Answer | Self::History | Self::Fault | Self::Exploration | Self::Files | Self::Clock)
+    }
+}
+
+/// Shows the name that the argument `allow` takes.
+impl fmt::Display for Warning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&format!("{self:?}").to_lowercase())
+    }
+}
+
+/// What a test or a group has decided about its incidents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// Applies to the peers that have no option `crashes` of their own.
+    #[serde(with = "CrashesOnWire")]
+    pub crashes: Crashes,
+    /// Whether warnings fail the test.
+    pub is_strict: bool,
+    /// Whether leaks fail the test, even if it is not strict.
+    pub forbids_leaks: bool,
+    /// One bit for each allowed kind of warning.
+    pub allowed: u32,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "Crashes")]
+enum CrashesOnWire {
+    Fail,
+    Report,
+    Ignore,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self { crashes: Crashes::Fail, is_strict: false, forbids_leaks: false, allowed: 0 }
+    }
+}
+
+impl Policy {
+    pub(crate) fn of_environment() -> Self {
+        Self { is_strict: setting::is_on("PEER_STRICT"), ..Self::default() }
+    }
+
+    /// Adds these kinds to the allowed warnings.
+    pub fn allowing(self, kinds: &[Warning]) -> Self {
+        Self { allowed: kinds.iter().fold(self.allowed, |allowed, kind| allowed | 1 << *kind as u32), ..self }
+    }
+
+    /// Whether this kind of warning is expected.
+    pub fn allows(self, kind: Warning) -> bool {
+        self.allowed >> kind as u32 & 1 == 1 || kind == Warning::Clock && self.allows(Warning::Fault)
+    }
+
+    /// The part of a group's policy that the scopes inside it start with.
+    pub fn inherited(self) -> Self {
+        Self { is_strict: self.is_strict, allowed: self.allowed, ..Self::default() }
+    }
+
+    /// Combines two policies. What either one has set applies.
+    pub fn and(self, other: Self) -> Self {
+        Self {
+            crashes: if other.crashes == Crashes::Fail { self.crashes } else { other.crashes },
+            is_strict: self.is_strict || other.is_strict,
+            forbids_leaks: self.forbids_leaks || other.forbids_leaks,
+            allowed: self.allowed | other.allowed,
+        }
+    }
+}
