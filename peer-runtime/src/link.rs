@@ -3,11 +3,10 @@
 //!
 //! It may use `options`. The messages belong to `peer-node`, and `calls` acts on them.
 
-pub mod call_name;
 pub(crate) mod first_edition;
 pub(crate) mod handshake;
 pub(crate) mod outbox;
-pub(crate) mod pending_calls;
+pub mod pending_calls;
 #[cfg(test)]
 mod pinned;
 mod probe;

@@ -23,7 +23,6 @@ pub mod loan;
 pub mod look;
 mod notice;
 pub(crate) mod peer_ip;
-mod ports;
 mod ready;
 mod user;
 mod values;
@@ -35,11 +34,11 @@ pub use erlang::Erlang;
 pub use host::{Host, InvalidHost};
 pub(crate) use host::{Launcher, hosts};
 pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
-pub use ports::NamedPorts;
 pub use ready::Ready;
 #[cfg(any(test, fuzzing))]
 pub(crate) use ready::Url;
 pub(crate) use ready::{Check, ReadyCondition, Request, Server, abstract_name};
+pub use values::NamedPorts;
 pub use values::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
 
 /// The callback of the option `post_process_args`. It receives all arguments after the executable, and returns the

@@ -5,7 +5,6 @@
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod crashes;
-pub(crate) mod explanation;
 pub(crate) mod journal;
 pub(crate) mod last_words;
 pub(crate) mod line;

@@ -31,7 +31,6 @@ mod attempts;
 mod check;
 mod file;
 mod findings;
-mod greetings;
 mod http;
 mod line;
 mod port;

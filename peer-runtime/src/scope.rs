@@ -5,7 +5,7 @@
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod barriers;
-pub(crate) mod cargo_bin;
+mod cargo_bin;
 mod current;
 mod end;
 mod events;
@@ -24,9 +24,7 @@ mod peers;
 pub mod progress;
 pub(crate) mod public;
 mod route;
-pub(crate) mod run;
-mod shared_servers;
-pub(crate) mod test_options;
+mod run;
 mod test_output;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod time_off;
@@ -47,11 +45,11 @@ pub use end::sharing::share_without_scope;
 pub use end::stale::stale_handles;
 pub use end::survivors::{UnlinkedExit, has_survivors, remaining_scopes};
 pub use eventually::eventually;
+pub use handle::SharedServers;
 pub use handle::{Attachment, Replayable, Scope};
 pub use nested::Nested;
+pub use nodes::test_options;
 pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
 pub(crate) use route::send_to_peer;
 pub use run::run;
-pub use shared_servers::SharedServers;
-pub use test_options::test_options;
 pub use test_output::{TestWriter, test_writer};

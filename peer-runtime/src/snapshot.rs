@@ -11,7 +11,7 @@ use peer_report::facts::description::Description;
 
 use crate::link::pending_calls::CallInFlight;
 use crate::options::StartOptions;
-use crate::output::explanation::explained;
+use crate::output::last_words::explained;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;

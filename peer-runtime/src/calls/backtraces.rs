@@ -10,8 +10,7 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::oneshot;
 
-use crate::link::call_name::CallName;
-use crate::link::pending_calls::{CallAnswer, QUESTION};
+use crate::link::pending_calls::{CallAnswer, CallName, QUESTION};
 use crate::options::kind::Dialect;
 use crate::os::stack_copy::ProcessCopy;
 use crate::state::incarnation::Incarnation;

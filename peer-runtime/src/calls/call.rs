@@ -24,8 +24,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
 use super::backtraces;
-use crate::link::call_name::CallName;
-use crate::link::pending_calls::CallAnswer;
+use crate::link::pending_calls::{CallAnswer, CallName};
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;

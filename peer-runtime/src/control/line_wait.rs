@@ -1,11 +1,12 @@
 //! Waits for a peer to print a line.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use peer_base::diag::reason::Reason;
 use peer_base::util::io_thread;
@@ -16,6 +17,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use crate::output::journal::Loss;
 use crate::output::line::Line;
 use crate::output::line_reader::{LineReader, Next};
+use crate::state::handle::Handle;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
 use crate::verdicts::observation::Observation;
@@ -277,5 +279,38 @@ impl Future for LineWait {
 impl fmt::Debug for LineWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("LineWait").field("pattern", &self.pattern).finish_non_exhaustive()
+    }
+}
+
+impl Handle {
+    /// Calls `found` with each complete line that the peer prints after the first poll, and with the time of its arrival.
+    /// This is no observation by the test, so it excuses no crash.
+    pub async fn follow_lines(&self, mut found: impl FnMut(Line, Instant)) -> Infallible {
+        let mut process = self.current();
+        let mut reader = process.console.reader_at_end();
+        loop {
+            let read = Arc::clone(&process);
+            // Register for the notifications before reading, so that none is missed.
+            let (replaced, printed) = (self.next_process(), read.console.printed.notified());
+            let (current, end) = (self.current(), read.console.end());
+            loop {
+                match reader.next(read.console.journal(), end, false) {
+                    Next::Line(line) => {
+                        let at = read.identity.since + line.time();
+                        found(line, at);
+                    }
+                    Next::More | Next::Lost(_) => yield_now().await,
+                    Next::End => break,
+                }
+            }
+            if Arc::ptr_eq(&current, &read) {
+                tokio::select! {
+                    () = replaced => {}
+                    () = printed => {}
+                }
+            } else {
+                (reader, process) = (current.console.reader(), current);
+            }
+        }
     }
 }

@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 use super::line_wait::{LinePattern, LineWait};
 use crate::calls::call::Call;
 use crate::calls::send;
-use crate::link::call_name::CallName;
+use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
 use crate::output::journal::Loss;
 use crate::output::line::Line;

@@ -11,8 +11,7 @@ use peer_node::protocol::wire::message::{self, Function, Refusal, ToPeer};
 use peer_node::term::{self, Atom, Term};
 
 use crate::calls::connection;
-use crate::link::call_name::CallName;
-use crate::link::pending_calls::{CallAnswer, QUESTION};
+use crate::link::pending_calls::{CallAnswer, CallName, QUESTION};
 use crate::state::incarnation::Incarnation;
 
 /// Time limit for the Erlang node to format an exception as text.

@@ -9,16 +9,15 @@ use peer_node::distribution::flags::{self, Flag};
 
 use crate::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
 use crate::process::client::{Output, SpawnRequest, Stdin};
-use crate::process::launch::program::program_of;
+use crate::process::launch::program_of;
 use crate::process::proxy_shell;
 
 pub(crate) mod release;
-mod shell;
 mod start;
 mod variables;
 
 pub(crate) use release::{REPLACED_KEYS, Release};
-use shell::quoted;
+use start::quoted;
 pub(crate) use start::{Cluster, Name, Origin, Start, interface_config};
 pub(crate) use variables::variable;
 

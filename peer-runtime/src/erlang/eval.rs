@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 
 use crate::calls::call::Call;
 use crate::calls::send;
-use crate::link::call_name::CallName;
+use crate::link::pending_calls::CallName;
 use crate::state::incarnation::Incarnation;
 
 const EVAL: &str = "eval";

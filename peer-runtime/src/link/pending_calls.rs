@@ -1,6 +1,7 @@
 //! The calls that one peer has not answered.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -13,8 +14,6 @@ use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
 use tokio::sync::{Notify, oneshot};
-
-use super::call_name::CallName;
 
 /// Limits how many calls the timeline of a failed test shows. A call is recorded only if it starts at least this long
 /// after the previous recorded call.
@@ -208,5 +207,31 @@ impl PendingCalls {
                 let _ = caller.send(CallAnswer::TimedOut);
             }
         }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct CallName {
+    /// The path of the function that runs in the node. Reports look for this path in the node's stacks.
+    pub function: Arc<str>,
+    /// The rank that the call runs, if `function` is the body of an `everywhere` test.
+    pub rank: Option<usize>,
+}
+
+impl CallName {
+    pub fn of(function: impl Into<Arc<str>>) -> Self {
+        Self { function: function.into(), rank: None }
+    }
+
+    /// Returns the name as it is displayed. This allocates only for the call of a rank.
+    pub(crate) fn shown(&self) -> Arc<str> {
+        if self.rank.is_some() { self.to_string().into() } else { Arc::clone(&self.function) }
+    }
+}
+
+impl fmt::Display for CallName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.function)?;
+        self.rank.map_or(Ok(()), |rank| write!(f, " (rank {rank})"))
     }
 }

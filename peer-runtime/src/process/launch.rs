@@ -3,6 +3,7 @@
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use peer_base::util::name;
 use peer_node::diag::error::Error;
@@ -11,10 +12,7 @@ use peer_node::protocol::wire::{MAIN, SELF};
 use crate::options::{Connection, Exec, Input, StartOptions};
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest, Stdin};
-
-pub(crate) mod program;
-
-use program::program_of;
+use crate::util::cargo;
 
 /// The name of the command-line flag that makes a process a node. An executable that does not know the flag prints this
 /// name in its error message.
@@ -97,4 +95,19 @@ pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
 pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
     let program = request.arg0.clone().unwrap_or_else(|| request.program.clone().into_os_string());
     std::iter::once(program).chain(request.args.iter().cloned()).collect()
+}
+
+/// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
+pub(crate) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
+    if let Some(moved) = cargo::relocated(&exec.program) {
+        return moved;
+    }
+    // The keeper searches `PATH` for a name without a directory.
+    let is_path = exec.program.parent().is_some_and(|parent| parent != Path::new(""));
+    if options.current_dir.is_some() && is_path {
+        // `absolute` fails only if the origin's working directory no longer exists. In that case, the spawn fails too.
+        std::path::absolute(&exec.program).unwrap_or_else(|_| exec.program.clone())
+    } else {
+        exec.program.clone()
+    }
 }

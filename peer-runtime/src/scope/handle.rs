@@ -33,7 +33,7 @@ mod records;
 pub(crate) mod stop;
 
 pub use explorations::Replayable;
-pub use records::Attachment;
+pub use records::{Attachment, SharedServers};
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
 pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;

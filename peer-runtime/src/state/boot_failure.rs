@@ -8,7 +8,7 @@ use peer_base::util::timeouts::display;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 
 use crate::hosts::failure::HostFailure;
-use crate::output::explanation::{Explanation, explained};
+use crate::output::last_words::{Explanation, explained};
 use crate::process::spawn_problem::SpawnProblem;
 
 const SLOW: &str = "on a slow machine, PEER_TIMETRAP_FACTOR=4 multiplies this time limit";

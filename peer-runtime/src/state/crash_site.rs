@@ -13,8 +13,7 @@ use peer_inspect as stacks;
 use tokio::sync::oneshot;
 
 use crate::os::crash_notice::CrashNotice;
-use crate::output::explanation::Explanation;
-use crate::output::last_words::LastWords;
+use crate::output::last_words::{Explanation, LastWords};
 
 /// How many threads and tasks the explanation of a hung stop names.
 const HUNG: usize = 4;
@@ -146,7 +145,7 @@ mod tests {
     use peer_base::diag::reason::Reason;
 
     use super::*;
-    use crate::output::explanation;
+    use crate::output::last_words;
 
     #[test]
     fn the_location_is_that_of_the_panic_or_else_that_of_the_crash() {
@@ -172,7 +171,7 @@ mod tests {
         *site.site.lock() = Site::Looking(looking);
         peer_base::util::io_thread::handle().block_on(site.wait(Duration::ZERO));
         assert_eq!(
-            explanation::explained(&Reason::Exited(1), site.explain(None).as_ref()),
+            last_words::explained(&Reason::Exited(1), site.explain(None).as_ref()),
             format!("{} at an unknown line (reading the debug information took too long)", Reason::Exited(1))
         );
     }
@@ -182,7 +181,7 @@ mod tests {
         let site = CrashSite::default();
         let shown = |said: Option<&str>| {
             let said = said.map(|line| LastWords::Line(line.to_owned()));
-            explanation::explained(&Reason::Exited(1), site.explain(said).as_ref())
+            last_words::explained(&Reason::Exited(1), site.explain(said).as_ref())
         };
         let exited = Reason::Exited(1).to_string();
         assert_eq!(shown(None), exited);

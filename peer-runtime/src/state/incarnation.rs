@@ -19,7 +19,7 @@ use super::pause::Pause;
 use super::peer_state::PeerState;
 use super::timeline::History;
 use crate::link::state::Link;
-use crate::output::explanation::{Explanation, explained};
+use crate::output::last_words::{Explanation, explained};
 use crate::process::client::Process;
 use crate::verdicts::ending::{Cause, Ending};
 use crate::verdicts::incidents::Incidents;

@@ -9,7 +9,7 @@ use super::observation::{Observation, Observations};
 use super::verdict::{self, Bond, Context, End, Facts, Judgement, Traits};
 use super::warning::Policy;
 use crate::options::Crashes;
-use crate::output::explanation::{Explanation, explained};
+use crate::output::last_words::{Explanation, explained};
 
 /// A peer exit that the test did not request, or that did not happen in the way that the test requested.
 #[derive(Debug)]

@@ -14,7 +14,7 @@ use peer_report::problem::Problem;
 use peer_report::rank_failure::{RankCause, RankFailure};
 use peer_runtime::calls::backtraces::attach;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::link::call_name::CallName;
+use peer_runtime::link::pending_calls::CallName;
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::state::condition::{is_dying, look_for_end};
 use peer_runtime::state::incarnation::Incarnation;

@@ -9,7 +9,7 @@ use peer_report::facts::timeline::ActivityKind;
 
 use crate::options::kind::PeerKind;
 use crate::options::{PeerDown, ReadyCondition, Shutdown};
-use crate::output::explanation::{self, Explanation};
+use crate::output::last_words::{self, Explanation};
 use crate::snapshot::describe;
 use crate::state::incarnation::Incarnation;
 use crate::state::peer_state::PeerState;
@@ -61,7 +61,7 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
     // Report the crash before failing the calls in flight. The test then fails with the linked peer's crash as the
     // cause, and not with a failed call.
     if exit.is_some_and(|exit| incidents.is_fatal(&exit)) {
-        let explanation = explanation::suffix(peer.explanation(reason).as_ref());
+        let explanation = last_words::suffix(peer.explanation(reason).as_ref());
         peer.event(PeerEvent::Crashed(describe(peer, &PeerState::Down(reason.clone()), &explanation).to_string()));
     }
     peer.erlang.end_input();

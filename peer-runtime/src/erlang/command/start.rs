@@ -10,7 +10,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use super::shell::quoted;
 use crate::options::EnvValue;
 use crate::process::client::SpawnRequest;
 
@@ -165,6 +164,12 @@ fn inserted(args: &[OsString], flags: Vec<OsString>) -> Vec<OsString> {
         }
     }
     [args, flags].concat()
+}
+
+/// Quotes `word` as a single shell word. A word with a NUL byte is returned unchanged, because spawning rejects it
+/// later.
+pub(super) fn quoted(word: &OsStr) -> OsString {
+    shlex::bytes::try_quote(word.as_bytes()).map_or_else(|_| word.into(), |word| OsStr::from_bytes(&word).into())
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The data that a scope records for its test's report, and the methods that read this data.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
@@ -14,7 +15,6 @@ use peer_report::facts::timeline::BandSpan;
 use super::Scope;
 use crate::control::peer::Peer;
 use crate::scope::panics::Panics;
-use crate::scope::shared_servers::SharedServers;
 use crate::snapshot::Snapshot;
 use crate::util::bounded_log::BoundedLog;
 use crate::verdicts::fault_band::FaultBand;
@@ -198,5 +198,26 @@ impl Scope {
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);
         lines
+    }
+}
+
+/// The servers of shared functions and shared hooks.
+#[derive(Clone, Debug, Default)]
+pub struct SharedServers {
+    /// The directories of those functions and hooks.
+    pub directories: BTreeSet<PathBuf>,
+    /// By name, the process id of each server on this machine, and when the test got the server.
+    pub processes: BTreeMap<String, (u32, Instant)>,
+    /// The texts that mark the test's own lines in the output of the servers.
+    pub claims: Vec<String>,
+}
+
+impl SharedServers {
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.directories.extend(other.directories);
+        for (name, process) in other.processes {
+            self.processes.entry(name).or_insert(process);
+        }
+        self.claims.extend(other.claims);
     }
 }
