@@ -37,7 +37,7 @@ pub use notice::{BootNotice, BootNotices, BootNotify, WaitBoot};
 pub use ready::Ready;
 #[cfg(any(test, fuzzing))]
 pub(crate) use ready::Url;
-pub(crate) use ready::{Check, ReadyCondition, Request, Server, abstract_name};
+pub(crate) use ready::{Check, HttpRequest, ReadyCondition, Server, abstract_name};
 pub use values::NamedPorts;
 pub use values::{Connection, Crashes, EnvValue, Exec, Input, PeerDown, Shutdown, Signal};
 

@@ -13,7 +13,7 @@ use peer_base::util::threads;
 use peer_clock::{Clock, FirstExec, Injected};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
-use peer_runtime::faults::clock::{Passage, WallClock};
+use peer_runtime::faults::clock::{ClockDevice, Passage};
 use peer_runtime::faults::device::Answer;
 use peer_runtime::verdicts::caveat::{Caveat, Doubt};
 use peer_runtime::verdicts::fault_band::FaultBand;
@@ -51,7 +51,7 @@ impl NodeClock {
         Ok(Self { id: id.clone(), owner, clock, escapes, active: Mutex::default() })
     }
 
-    pub(crate) fn of(clock: &dyn WallClock) -> &Self {
+    pub(crate) fn of(clock: &dyn ClockDevice) -> &Self {
         (clock as &dyn Any).downcast_ref().expect("this module creates all clocks")
     }
 
@@ -70,7 +70,7 @@ impl NodeClock {
         let (injected, witness) =
             self.clock.inject(fault).map_err(|why| Error::new(ErrorKind::BadOption, operation, why))?;
         let unread = Caveat::unless(Doubt::ClockNotRead(text), witness);
-        self.escapes.lock().changed(Change::WallClock);
+        self.escapes.lock().changed(Change::ClockDevice);
         self.owner.event(name, PeerEvent::Band(&band));
         self.note(&fault.to_string());
         self.owner.event(name, PeerEvent::Caveat(unread.clone()));
@@ -97,7 +97,7 @@ impl NodeClock {
 
     /// The test also gets a warning, in case it ignores the error.
     fn check_before_change(&self, operation: &str) -> Result<(), Error> {
-        self.check(operation).inspect_err(|_| self.escapes.lock().changed(Change::WallClock))
+        self.check(operation).inspect_err(|_| self.escapes.lock().changed(Change::ClockDevice))
     }
 
     fn check(&self, operation: &str) -> Result<(), Error> {
@@ -126,7 +126,7 @@ fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
 }
 
 /// Lets time pass on these clocks. Returns the band, and the warning that no process has noticed it.
-pub(crate) async fn skip(all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Result<(FaultBand, Caveat), Error> {
+pub(crate) async fn skip(all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Result<(FaultBand, Caveat), Error> {
     let failed = |why: String| Error::new(ErrorKind::Io, passage.operation(), why);
     let (sender, result) = oneshot::channel();
     let run = move || {
@@ -161,13 +161,13 @@ fn skip_blocking(
     Ok((band, unread))
 }
 
-impl WallClock for NodeClock {
+impl ClockDevice for NodeClock {
     fn check_skip(&self, passage: Passage) -> Result<(), Error> {
         self.check_before_change(passage.operation())?;
         self.clock.check_skip(passage.time).map_err(|why| Error::new(ErrorKind::BadOption, passage.operation(), why))
     }
 
-    fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>> {
+    fn skip(&self, all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Answer<'static, Result<(), Error>> {
         Box::pin(async move { skip(all, passage).await.map(drop) })
     }
 

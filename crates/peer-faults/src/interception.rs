@@ -5,7 +5,7 @@ use std::io;
 use peer_base::util::io_thread;
 use peer_base::util::timeouts::{Deadline, keeper_answer};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
-use peer_runtime::faults::clock::WallClock;
+use peer_runtime::faults::clock::ClockDevice;
 use peer_runtime::faults::device::Device;
 use peer_runtime::faults::table::Attached;
 use peer_runtime::process::client::SpawnRequest;
@@ -16,7 +16,7 @@ use super::disk;
 
 pub(crate) async fn intercept(
     disk: Option<&dyn Device>,
-    clock: Option<&dyn WallClock>,
+    clock: Option<&dyn ClockDevice>,
     request: &mut SpawnRequest,
 ) -> Result<Attached, Error> {
     let option = if disk.is_some() { "disk" } else { "clock" };

@@ -10,7 +10,7 @@ use peer_harness::private::{FromInputs, Inputs, Requirement};
 use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
 use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;
-use peer_runtime::faults::clock::WallClock;
+use peer_runtime::faults::clock::ClockDevice;
 use peer_runtime::faults::device::{Answer, Device};
 use peer_runtime::faults::session::{OnLost, Session};
 use peer_runtime::faults::table::{Attached, Faults, PEER_FAULTS};
@@ -56,14 +56,14 @@ impl Faults for Linked {
         disk::create(peer, options, owner)
     }
 
-    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error> {
+    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn ClockDevice>, Error> {
         Ok(Arc::new(NodeClock::new(peer, owner)?))
     }
 
     fn intercept<'a>(
         &self,
         disk: Option<&'a dyn Device>,
-        clock: Option<&'a dyn WallClock>,
+        clock: Option<&'a dyn ClockDevice>,
         request: &'a mut SpawnRequest,
     ) -> Answer<'a, Result<Attached, Error>> {
         Box::pin(interception::intercept(disk, clock, request))

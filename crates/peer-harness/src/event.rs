@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use peer_report::campaign::Campaign;
 use peer_report::report::{Blocked, Report};
 use peer_report::verdict::TestVerdict;
-use peer_runtime::resources::slots::Wait;
+use peer_runtime::resources::slots::SlotWait;
 use peer_runtime::scope::{Scope, Show};
 
 use super::outcome::Finished;
@@ -103,7 +103,7 @@ pub(crate) enum Event {
     /// A hook passed. No `UnitFinished` event is sent for such a hook.
     HookPassed { name: String },
     /// A test or a hook has been waiting a long time to start, because other test runs occupy the slots that it needs.
-    UnitWaiting { name: String, kind: UnitKind, wait: Wait },
+    UnitWaiting { name: String, kind: UnitKind, wait: SlotWait },
     /// A line of output, with the label of its node. Sent only if output is shown live.
     Output { name: Arc<str>, label: Option<Arc<str>>, line: String },
     /// This many lines of output were dropped here, because the reader was too slow.

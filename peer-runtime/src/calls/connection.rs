@@ -21,7 +21,7 @@ use super::barrier;
 use crate::link::first_edition;
 use crate::link::handshake::{self, Hello};
 use crate::link::pending_calls::CallAnswer;
-use crate::link::tcp::{Caller, Listener};
+use crate::link::tcp::{Client, Listener};
 use crate::os::crash_notice::{CrashNotice, NoticeJoiner};
 use crate::output::journal::Source;
 use crate::state::condition;
@@ -111,7 +111,7 @@ impl ConnectionContext {
             caller = listener.accept(self.token, self.peer.link.frame_limit) => caller,
             () = io_thread::is_set(&mut ending) => return,
         };
-        let Caller { reader, write, stream, hello } = match caller {
+        let Client { reader, write, stream, hello } = match caller {
             Ok(caller) => caller,
             Err(failed) => return self.unreadable(&failed.error),
         };
@@ -154,7 +154,7 @@ impl FrameReader {
         let mut is_full = false;
         let why = loop {
             match self.handle_all() {
-                Ok(Next::ControlTask) => {
+                Ok(NextRead::ControlTask) => {
                     tokio::task::yield_now().await;
                     continue;
                 }
@@ -198,27 +198,27 @@ impl FrameReader {
         {
             drained += bytes;
             self.stream.filled(bytes);
-            while self.handle_all()? == Next::ControlTask {}
+            while self.handle_all()? == NextRead::ControlTask {}
         }
         Ok(())
     }
 
-    fn handle_all(&mut self) -> Result<Next, Reason> {
+    fn handle_all(&mut self) -> Result<NextRead, Reason> {
         let context = &self.context;
         context.heard.store(true, Ordering::Relaxed);
         context.peer.link.outbox.heard();
         loop {
             let item = self.stream.next().map_err(|problem| Reason::Protocol(problem.to_string()))?;
             match item {
-                None => return Ok(Next::Frames),
+                None => return Ok(NextRead::Frames),
                 Some(Item::Console(text)) => print(&context.peer, Source::Console, text),
                 Some(Item::Frame(frame)) if context.peer.link.hello.get().is_none() => {
                     context.greet(handshake::read_hello(frame, &context.token).map_err(Reason::Protocol)?);
                 }
                 Some(Item::Frame(frame)) => match handle(context, frame)? {
-                    Next::Frames => {}
-                    Next::ControlTask => return Ok(Next::ControlTask),
-                    Next::Text => self.stream.end_frames(),
+                    NextRead::Frames => {}
+                    NextRead::ControlTask => return Ok(NextRead::ControlTask),
+                    NextRead::Text => self.stream.end_frames(),
                 },
             }
         }
@@ -227,7 +227,7 @@ impl FrameReader {
 
 /// What the reader must do after handling a message.
 #[derive(PartialEq, Eq)]
-enum Next {
+enum NextRead {
     Frames,
     /// Let the control task run before reading the next message. The control task must first learn that the node has
     /// started, because the test may react to the next message by calling the node.
@@ -263,18 +263,18 @@ fn print(peer: &Incarnation, source: Source, bytes: &[u8]) {
     peer.console.print(source, &bytes[line.end..]);
 }
 
-fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
+fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason> {
     let peer = &context.peer;
     if peer.link.is_first_edition
         && let Some((seq, panic)) = first_edition::panic(frame)
     {
         answered(peer, seq, CallAnswer::Panic(panic));
-        return Ok(Next::Frames);
+        return Ok(NextRead::Frames);
     }
     let (message, payload) =
         message::decode::<ToOrigin<'_>>(frame).map_err(|problem| Reason::Protocol(problem.to_string()))?;
     if context.intercept.is_some_and(|intercept| intercept(context, &message, payload)) {
-        return Ok(Next::Frames);
+        return Ok(NextRead::Frames);
     }
     match message {
         ToOrigin::Reply { seq } => answered(peer, seq, CallAnswer::Reply(buffers::copy(payload))),
@@ -292,7 +292,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
         ToOrigin::Started { node } => {
             node.clone_into(&mut peer.identity.node.lock());
             context.report(ConnectionEvent::Started);
-            return Ok(Next::ControlTask);
+            return Ok(NextRead::ControlTask);
         }
         ToOrigin::Note { text } => peer.console.note(text),
         ToOrigin::Pong => peer.link.probe.lock().answered(),
@@ -301,7 +301,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
             peer.link.has_halted.store(true, Ordering::Release);
             peer.console.announcements.lock().halt();
             peer.link.probe.lock().ended();
-            return Ok(Next::Text);
+            return Ok(NextRead::Text);
         }
         ToOrigin::Arrive { id, name, members, timeout } => {
             barrier::arrive(peer, id, name, members, timeout)?;
@@ -311,7 +311,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<Next, Reason> {
             return Err(Reason::Protocol("a message that only Erlang nodes send".to_owned()));
         }
     }
-    Ok(Next::Frames)
+    Ok(NextRead::Frames)
 }
 
 /// Relays a peer's console output until the pipe closes, or until the process has exited and the remaining output is

@@ -28,7 +28,7 @@ use super::task::boot_result::BootWaiter;
 use super::task::{self, Control, Wiring};
 use crate::faults::table;
 use crate::hosts::failure::HostFailure;
-use crate::hosts::location::Location;
+use crate::hosts::location::HostLocation;
 use crate::hosts::{self, HostConnection, HostLease};
 use crate::link::first_edition;
 use crate::link::state::Link;
@@ -267,7 +267,7 @@ pub(crate) async fn begin(
     if let Some(closed) = closed.filter(|_| !is_restart) {
         peer.console.note(&format!("{closed}, so the program cannot open the libraries or files beside it\n"));
     }
-    if let Some(own_files::Kept { note, left_out, outdated }) = kept {
+    if let Some(own_files::KeptFiles { note, left_out, outdated }) = kept {
         note.inspect(|note| peer.console.note(note));
         for path in left_out {
             let doubt = Doubt::LinkNotCopied { node: id.name.to_string(), path };
@@ -337,7 +337,7 @@ async fn spawn(
             // Two different launcher commands may lead to the same machine. So unless the host has a known name, pass
             // the plain peer name, without the location that `reserved` includes. The keeper on that machine can then
             // detect that two peers have the same name.
-            let is_named = location.as_ref().is_some_and(Location::is_named);
+            let is_named = location.as_ref().is_some_and(HostLocation::is_named);
             host.spawn(request, Some(if is_named { &reserved } else { name }), options.own_dir).await
         }
         None => client::spawn(request, Some(&reserved)).await,

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use crate::hosts::location::Location;
+use crate::hosts::location::HostLocation;
 use crate::options::{Exec, Host, Launcher, StartOptions, peer_ip};
 use crate::state::handle::LaunchSpec;
 
@@ -115,7 +115,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
 /// such as the container image, may change.
 fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     let host =
-        |options: &StartOptions| options.exec.as_ref().and_then(Location::of_prefix).map(|host| host.to_string());
+        |options: &StartOptions| options.exec.as_ref().and_then(HostLocation::of_prefix).map(|host| host.to_string());
     let (new_host, old_host) = (host(new), host(now));
     if new_host == old_host {
         return Ok(());

@@ -8,7 +8,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::clock_fault::ClockFault;
 
 use super::peer::Peer;
-use crate::faults::clock::{Passage, WallClock};
+use crate::faults::clock::{ClockDevice, Passage};
 
 /// The clock of a peer that has the option [`clock`](crate::StartOptions::clock), and of all its descendants.
 /// Needs the feature `faults`. OTP has no such type.
@@ -133,7 +133,7 @@ impl Clock {
     }
 
     #[doc(hidden)]
-    pub fn device(&self, operation: &str) -> Result<&Arc<dyn WallClock>, Error> {
+    pub fn device(&self, operation: &str) -> Result<&Arc<dyn ClockDevice>, Error> {
         self.0.handle.launch_spec().clock.as_ref().ok_or_else(|| {
             Error::new(ErrorKind::BadOption, operation, "the node has no clock of its own").on(self.0.node()).hint(
                 "for the test's `nodes` and `peer::servers`, add `clocks` to `#[peer_test]`; for another peer, add \
@@ -186,7 +186,7 @@ impl Clocks {
 
     /// Fails unless this time can pass on each clock.
     #[doc(hidden)]
-    pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn WallClock>>, Error> {
+    pub fn devices(&self, passage: Passage) -> Result<Vec<Arc<dyn ClockDevice>>, Error> {
         let checked = |clock: &Clock| {
             let device = clock.device(passage.operation())?;
             device.check_skip(passage).map(|()| Arc::clone(device)).map_err(|error| error.on(clock.0.node()))

@@ -176,7 +176,7 @@ impl LineWait {
 }
 
 /// Why a wait ended without finding a matching line.
-enum Miss {
+enum NoLine {
     Lost(Loss),
     Down(Reason),
     TimedOut,
@@ -187,7 +187,7 @@ async fn search(
     peer: &Incarnation,
     reader: &Mutex<LineReader>,
     pattern: &mut Option<LinePattern>,
-) -> Option<Result<Line, Miss>> {
+) -> Option<Result<Line, NoLine>> {
     // Read the state first and the end position second. If the state is `Down`, the end position is then final, and no
     // output is missed.
     let (state, end) = (peer.life.state(), peer.console.end());
@@ -199,8 +199,10 @@ async fn search(
             Next::Line(_) => {}
             // Yield, so that a long search does not block the test's other tasks.
             Next::More => yield_now().await,
-            Next::Lost(loss) => return Some(Err(Miss::Lost(loss))),
-            Next::End => return if let PeerState::Down(reason) = state { Some(Err(Miss::Down(reason))) } else { None },
+            Next::Lost(loss) => return Some(Err(NoLine::Lost(loss))),
+            Next::End => {
+                return if let PeerState::Down(reason) = state { Some(Err(NoLine::Down(reason))) } else { None };
+            }
         }
     }
 }
@@ -239,20 +241,20 @@ async fn wait(
         Some(found) => found,
         // The time limit is for the peer to print the line, not for the search to find it. So finish searching the
         // output that has arrived, however long that takes.
-        None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(Miss::TimedOut)),
+        None => search(&peer, &reader, &mut pattern).await.unwrap_or(Err(NoLine::TimedOut)),
     };
     let operation = |pattern: &Option<LinePattern>| {
         format!("waiting for {}", pattern.as_ref().map_or("the next line", |pattern| &pattern.name))
     };
     let (kind, what) = match found {
         Ok(line) => return Ok(line),
-        Err(Miss::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
-        Err(Miss::Down(reason)) => {
+        Err(NoLine::Lost(loss)) => return Err(peer.error(ErrorKind::Io, operation(&pattern), loss.to_string())),
+        Err(NoLine::Down(reason)) => {
             peer.observe(Observation::Error);
             let what = format!("the node went down first: {}", peer.explain(&reason));
             (ErrorKind::NoProcess(Some(reason)), what)
         }
-        Err(Miss::TimedOut) => {
+        Err(NoLine::TimedOut) => {
             (ErrorKind::Timeout, format!("the node did not print such a line within {}", display(timeout)))
         }
     };

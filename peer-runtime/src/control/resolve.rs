@@ -10,7 +10,7 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use super::{changed_options, surroundings};
 use crate::erlang;
 use crate::faults::table;
-use crate::hosts::location::Location;
+use crate::hosts::location::HostLocation;
 use crate::hosts::placement;
 use crate::options::StartOptions;
 use crate::options::kind::PeerKind;
@@ -35,7 +35,7 @@ pub(crate) async fn first(
     options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
     // Store the absolute path, so that it stays the same if the origin changes its working directory.
     given.current_dir.clone_from(&options.current_dir);
-    let location = Location::of(&options);
+    let location = HostLocation::of(&options);
     // Another peer that is started with a clone of these options must not inherit these two.
     (given.label, given.loan) = (None, None);
     let id = owner.names().of(&name, location.as_ref(), options.label.take());

@@ -1,5 +1,5 @@
 //! Builds the command line of an Erlang node. [`request`] runs once and builds the part that depends only on the
-//! options. [`Start`] adds the values that differ for each start.
+//! options. [`StartFlags`] adds the values that differ for each start.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ mod variables;
 
 pub(crate) use release::{REPLACED_KEYS, Release};
 use start::quoted;
-pub(crate) use start::{Cluster, Name, Origin, Start, interface_config};
+pub(crate) use start::{Cluster, Name, Origin, StartFlags, interface_config};
 pub(crate) use variables::variable;
 
 /// The default flags of `erl`. They start few schedulers, because many nodes share the test machine. They turn off busy
@@ -34,7 +34,7 @@ const DEFAULTS: [[&str; 2]; 7] = [
     ["-boot", "no_dot_erlang"],
 ];
 
-/// Builds the base spawn request, without the per-start values that a [`Start`] adds.
+/// Builds the base spawn request, without the per-start values that a [`StartFlags`] adds.
 pub(crate) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
     let command = verify(erlang, options).and_then(|()| command(erlang, options));
     let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;

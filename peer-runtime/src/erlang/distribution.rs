@@ -48,7 +48,7 @@ pub(super) fn carry(
     let mut socket = Packets::new(socket)?;
     let mut nodes = member.monitor_nodes();
     io_thread::spawn(async move {
-        let mut control = Control { member: Arc::new(member), node: None, calls: Pending::new() };
+        let mut control = Carrier { member: Arc::new(member), node: None, calls: Pending::new() };
         loop {
             let answer = tokio::select! {
                 sent = socket.next() => match sent {
@@ -80,7 +80,7 @@ pub(super) fn carry(
     Ok(())
 }
 
-struct Control {
+struct Carrier {
     member: Arc<distribution::Member>,
     /// The name of the Erlang node, known once the node has started.
     node: Option<Atom>,
@@ -88,7 +88,7 @@ struct Control {
     calls: Pending<Vec<u8>>,
 }
 
-impl Control {
+impl Carrier {
     /// Reports to the control process that the node has missed its ticks (Erlang's heartbeats). The origin then kills
     /// the node. Without this report, the node would exit with status 0, as if it had finished normally.
     fn report_silence(&self, change: NodeChange, context: &ConnectionContext) {

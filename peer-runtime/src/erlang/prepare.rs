@@ -3,7 +3,7 @@
 use peer_base::util::mutex::Mutex;
 use peer_node::diag::error::Error;
 
-use super::command::{self, Origin, Start};
+use super::command::{self, Origin, StartFlags};
 use super::{distribution, setup};
 use crate::link::tcp::Listener;
 use crate::options::{Connection, StartOptions};
@@ -58,7 +58,7 @@ pub(crate) async fn prepare(
     let is_none_nil = erlang.is_none_nil;
     if !is_here {
         let name = is_distributed.then(|| setup::name_elsewhere(name, options));
-        *request = Start { name, ..Start::default() }.request(request);
+        *request = StartFlags { name, ..StartFlags::default() }.request(request);
         return Ok(ErlangPeer { is_none_nil, ..ErlangPeer::default() });
     }
     let directory = launch_spec.owner.make_dir(&id.name)?;
@@ -69,7 +69,7 @@ pub(crate) async fn prepare(
         Some((_, process)) => Some(Origin::Process(distribution::origin(process.pid()))),
         None => listener.map(|listener| Origin::Tcp(listener.addresses.clone())),
     };
-    let start = Start { dump: Some(dump.clone()), origin, ..Start::default() };
+    let start = StartFlags { dump: Some(dump.clone()), origin, ..StartFlags::default() };
     let invalid = |problem| Error::option("erlang", erlang, problem);
     let mut setup = setup::Setup { name, options, directory: &directory, base: request, start };
     let booted = setup.add_code(erlang).await.map_err(invalid)?;

@@ -10,7 +10,7 @@ use peer_node::distribution::flags::{self, Flag};
 use peer_node::distribution::{self, Member};
 use peer_node::term::Atom;
 
-use super::command::{self as launch, Cluster, Name, Release, Start, variable};
+use super::command::{self as launch, Cluster, Name, Release, StartFlags, variable};
 use super::tools;
 use crate::options::{Erlang, StartOptions};
 use crate::process::client::SpawnRequest;
@@ -38,7 +38,7 @@ pub(super) struct Setup<'a> {
     /// The spawn request derived from the options, before the Erlang-specific additions.
     pub(super) base: &'a SpawnRequest,
     /// The start parameters that have been collected so far.
-    pub(super) start: Start,
+    pub(super) start: StartFlags,
 }
 
 impl Setup<'_> {

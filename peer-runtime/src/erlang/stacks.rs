@@ -62,17 +62,17 @@ struct Info {
 
 /// Module, function, arity and source location.
 #[derive(Deserialize)]
-struct Frame(Atom, Atom, Term, Location);
+struct Frame(Atom, Atom, Term, FrameInfo);
 
 #[derive(Deserialize)]
-struct Location {
+struct FrameInfo {
     file: Option<String>,
     line: Option<u32>,
 }
 
 impl Frame {
     fn text(&self) -> String {
-        let Self(module, function, arity, Location { file, line }) = self;
+        let Self(module, function, arity, FrameInfo { file, line }) = self;
         let function = match module.as_str().strip_prefix("Elixir.") {
             Some(module) => format!("in {module}.{}/{arity}", function.as_str()),
             None => format!("in {module}:{function}/{arity}"),

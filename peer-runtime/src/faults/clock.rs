@@ -22,14 +22,14 @@ impl Passage {
     }
 }
 
-pub trait WallClock: Any + Send + Sync {
+pub trait ClockDevice: Any + Send + Sync {
     /// Adds a fault. Errors name the `operation`.
     fn inject(&self, operation: &str, fault: ClockFault) -> Result<(), Error>;
 
     fn check_skip(&self, passage: Passage) -> Result<(), Error>;
 
     /// Lets time pass on `all` clocks at once. This clock is one of them.
-    fn skip(&self, all: Vec<Arc<dyn WallClock>>, passage: Passage) -> Answer<'static, Result<(), Error>>;
+    fn skip(&self, all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Answer<'static, Result<(), Error>>;
 
     fn heal(&self) -> Result<(), Error>;
 

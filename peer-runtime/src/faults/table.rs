@@ -11,7 +11,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::facts::clock_fault::ClockFault;
 use tokio::net::TcpStream;
 
-use super::clock::WallClock;
+use super::clock::ClockDevice;
 use super::device::{Answer, Device};
 use super::session::{OnLost, Session};
 use crate::options::{Endpoint, StartOptions, date};
@@ -41,13 +41,13 @@ pub trait Faults: Sync {
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error>;
 
-    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn WallClock>, Error>;
+    fn create_clock(&self, peer: &NodeId, owner: Arc<dyn Owner>) -> Result<Arc<dyn ClockDevice>, Error>;
 
     /// Modifies `request` so that the disk and the clock intercept the system calls of the process.
     fn intercept<'a>(
         &self,
         disk: Option<&'a dyn Device>,
-        clock: Option<&'a dyn WallClock>,
+        clock: Option<&'a dyn ClockDevice>,
         request: &'a mut SpawnRequest,
     ) -> Answer<'a, Result<Attached, Error>>;
 
@@ -86,7 +86,7 @@ pub(crate) fn create_clock(
     peer: &NodeId,
     options: &StartOptions,
     owner: Arc<dyn Owner>,
-) -> Result<Arc<dyn WallClock>, Error> {
+) -> Result<Arc<dyn ClockDevice>, Error> {
     let missing = || Error::option("clock", true, "it needs the feature `faults` of `peer`");
     let clock = linked().ok_or_else(missing)?.create_clock(peer, owner)?;
     if let Some(time) = options.clock_at {
@@ -101,7 +101,7 @@ pub(crate) fn create_clock(
 /// Returns `None`, and leaves `request` as it is, if the peer has neither a disk nor a clock.
 pub(crate) async fn intercept(
     disk: Option<&dyn Device>,
-    clock: Option<&dyn WallClock>,
+    clock: Option<&dyn ClockDevice>,
     request: &mut SpawnRequest,
 ) -> Result<Option<Attached>, Error> {
     match linked().filter(|_| disk.is_some() || clock.is_some()) {

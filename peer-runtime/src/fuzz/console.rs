@@ -6,7 +6,7 @@ use peer_node::diag::panic::Listed;
 use super::stream::{Cuts, checked};
 use crate::output::crashes::{Found, Reader};
 use crate::output::tail::Tail;
-use crate::output::transcript::Console;
+use crate::output::transcript::Transcript;
 
 /// The maximum frame length, chosen to fit the frames that a test would send.
 const LIMIT: usize = 100_000;
@@ -29,7 +29,7 @@ pub fn console(input: &[u8]) -> bool {
 /// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so this checks that the
 /// pieces add up to the original line.
 fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
-    let console = Console::limited(longest, usize::MAX);
+    let console = Transcript::limited(longest, usize::MAX);
     let (mut one, mut other) = (text, text);
     while !one.is_empty() || !other.is_empty() {
         console.printed("one", cuts.piece(&mut one));

@@ -4,7 +4,7 @@ use peer_node::protocol::wire::MAGIC;
 use peer_node::protocol::wire::frame::ROOM;
 
 use super::stream::Cuts;
-use crate::link::handshake::{Handshake, Progress, read_hello};
+use crate::link::handshake::{Handshake, HandshakeStep, read_hello};
 
 /// The expected token. It is invalid UTF-8, so that no name in a message can contain it.
 pub(super) const TOKEN: [u8; 32] = *b"\xfftoken of the fuzzed hello 0123\xfe";
@@ -23,14 +23,14 @@ pub fn hello(input: &[u8]) -> bool {
     let read = read_hello(frame, &TOKEN);
     assert!(read.as_ref().err().is_none_or(|why| why.len() < 1000), "{read:?}");
     let length = bytes.strip_prefix(MAGIC).and_then(|bytes| bytes.first_chunk()).map(|four| u32::from_be_bytes(*four));
-    assert!(length <= Some(1024) || checked == Progress::Refused, "a hello of {length:?} bytes: {checked:?}");
+    assert!(length <= Some(1024) || checked == HandshakeStep::Refused, "a hello of {length:?} bytes: {checked:?}");
 
-    let Progress::Proved(hello) = checked else {
+    let HandshakeStep::Proved(hello) = checked else {
         return false;
     };
     assert!(bytes.starts_with(MAGIC), "accepted without the magic");
     assert_eq!(read, Ok(hello));
-    let accepts = |bytes: &[u8], token| matches!(offered(bytes, token, Cuts::WHOLE), Progress::Proved(_));
+    let accepts = |bytes: &[u8], token| matches!(offered(bytes, token, Cuts::WHOLE), HandshakeStep::Proved(_));
     let (at, bit) = (usize::from(bit) / 8, 1 << (bit % 8));
     let mut other = TOKEN;
     other[at] ^= bit;
@@ -43,11 +43,11 @@ pub fn hello(input: &[u8]) -> bool {
 }
 
 /// Returns the result of a handshake in which the connecting side sends `bytes`.
-fn offered(mut bytes: &[u8], token: &[u8; 32], mut cuts: Cuts) -> Progress {
+fn offered(mut bytes: &[u8], token: &[u8; 32], mut cuts: Cuts) -> HandshakeStep {
     let mut handshake = Handshake::new();
     loop {
         match handshake.check(token) {
-            Progress::Unfinished if !bytes.is_empty() => {}
+            HandshakeStep::Unfinished if !bytes.is_empty() => {}
             checked => return checked,
         }
         let spare = handshake.spare();

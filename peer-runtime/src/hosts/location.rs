@@ -15,7 +15,7 @@ const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
 
 /// A host other than this machine. Peers at different locations may have the same name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Location {
+pub(crate) enum HostLocation {
     /// The host with this name.
     Named(String),
     /// The host that a launcher, such as `ssh`, connects to. The host's name is unknown until the node reports it.
@@ -27,7 +27,7 @@ pub(crate) enum Location {
     },
 }
 
-impl Location {
+impl HostLocation {
     /// Returns the location that the options specify, or `None` for this machine.
     ///
     /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change which peer names a
@@ -77,7 +77,7 @@ impl Location {
     }
 }
 
-impl fmt::Display for Location {
+impl fmt::Display for HostLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (Self::Named(shown) | Self::Behind { shown, .. }) = self;
         f.write_str(shown)
@@ -94,12 +94,12 @@ fn without_user(destination: &str) -> String {
 
 /// Returns the host name that the arguments of `docker run` set. Only the first such flag counts, because a later `-h`
 /// may be an argument of the program in the container.
-fn host_name(words: &[Cow<'_, str>]) -> Option<Location> {
+fn host_name(words: &[Cow<'_, str>]) -> Option<HostLocation> {
     let value = |at: usize| match &*words[at] {
         "-h" | "--hostname" => words.get(at + 1).map(|value| &**value),
         word => word.strip_prefix("--hostname=").or_else(|| word.strip_prefix("-h=")),
     };
-    (0..words.len()).find_map(value).and_then(Location::named)
+    (0..words.len()).find_map(value).and_then(HostLocation::named)
 }
 
 /// The index of the destination in the arguments of `ssh`.
@@ -116,15 +116,15 @@ fn destination(words: &[Cow<'_, str>]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn behind(line: &str) -> Option<Location> {
+    fn behind(line: &str) -> Option<HostLocation> {
         let mut words = line.split(' ');
-        Location::of_prefix(&(words.next().unwrap(), words).into())
+        HostLocation::of_prefix(&(words.next().unwrap(), words).into())
     }
 
     #[test]
     fn a_prefix_tells_its_host() {
         for line in ["docker run -h one -i lambda -h x", "podman run --hostname=one a", "docker run --hostname one b"] {
-            assert_eq!(behind(line), Some(Location::Named("one".to_owned())), "{line}");
+            assert_eq!(behind(line), Some(HostLocation::Named("one".to_owned())), "{line}");
         }
         assert_eq!(behind("ssh -4p 22 -oA=b -T me@db1 erl").unwrap().to_string(), "db1");
         assert_eq!(behind("ssh db1 v1"), behind("ssh db1 v2"));

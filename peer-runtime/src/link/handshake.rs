@@ -38,7 +38,7 @@ pub(crate) struct Handshake {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Progress {
+pub(crate) enum HandshakeStep {
     Proved(Hello),
     Refused,
     Unfinished,
@@ -60,17 +60,19 @@ impl Handshake {
     }
 
     /// Checks the bytes received so far. Accepts or refuses the client as soon as enough bytes have arrived.
-    pub(crate) fn check(&mut self, token: &[u8; 32]) -> Progress {
+    pub(crate) fn check(&mut self, token: &[u8; 32]) -> HandshakeStep {
         if self.magic[..self.got] != MAGIC[..self.got] {
-            return Progress::Refused;
+            return HandshakeStep::Refused;
         }
         if self.got < self.magic.len() {
-            return Progress::Unfinished;
+            return HandshakeStep::Unfinished;
         }
         match self.stream.next() {
-            Ok(Some(Item::Frame(frame))) => read_hello(frame, token).map_or(Progress::Refused, Progress::Proved),
-            Ok(Some(Item::Console(_))) | Err(_) => Progress::Refused,
-            Ok(None) => Progress::Unfinished,
+            Ok(Some(Item::Frame(frame))) => {
+                read_hello(frame, token).map_or(HandshakeStep::Refused, HandshakeStep::Proved)
+            }
+            Ok(Some(Item::Console(_))) | Err(_) => HandshakeStep::Refused,
+            Ok(None) => HandshakeStep::Unfinished,
         }
     }
 

@@ -35,7 +35,7 @@ pub(crate) struct Listener {
 
 /// The peer's accepted connection, with the data that the peer has sent so far.
 #[derive(Debug)]
-pub(crate) struct Caller {
+pub(crate) struct Client {
     pub(crate) reader: Reader,
     pub(crate) write: OwnedFd,
     pub(crate) stream: Stream,
@@ -64,7 +64,7 @@ impl Listener {
     }
 
     /// Waits for a client that proves with `token` that it is the peer. Several handshakes run concurrently.
-    pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Caller, AcceptError> {
+    pub(crate) async fn accept(self, token: [u8; 32], limit: usize) -> Result<Client, AcceptError> {
         let mut pending = PendingHandshakes::default();
         let mut pause = None;
         // The deadline for giving up. It is set while connections are pending but `accept` keeps failing.
@@ -161,12 +161,12 @@ pub(crate) struct AcceptError {
 }
 
 /// Makes the reading and the writing end of the peer's connection, for frames of at most `limit` bytes.
-fn admit(peer: Authenticated, limit: usize) -> Result<Caller, AcceptError> {
+fn admit(peer: Authenticated, limit: usize) -> Result<Client, AcceptError> {
     let Authenticated { socket, mut stream, hello } = peer;
     stream.set_limit(limit);
     let reader = SockRef::from(&socket).set_tcp_nodelay(true).and_then(|()| Reader::new(socket.try_clone()?));
     match reader {
-        Ok(reader) => Ok(Caller { reader, write: socket, stream, hello }),
+        Ok(reader) => Ok(Client { reader, write: socket, stream, hello }),
         Err(error) => Err(AcceptError { error, _socket: Some(socket) }),
     }
 }

@@ -8,7 +8,7 @@ use peer_base::util::io_thread::{self, Pending};
 use peer_base::util::timeouts::Deadline;
 use tokio::net::TcpStream;
 
-use super::handshake::{Authenticated, Handshake, Progress};
+use super::handshake::{Authenticated, Handshake, HandshakeStep};
 
 /// How long a TCP client has, after it connects, to prove that it is the peer.
 const PROOF: Duration = Duration::from_secs(5);
@@ -49,12 +49,12 @@ async fn authenticate(socket: TcpStream, token: [u8; 32]) -> Option<Authenticate
         let bytes = read(&socket, handshake.spare()).await?;
         handshake.filled(bytes);
         match handshake.check(&token) {
-            Progress::Proved(hello) => {
+            HandshakeStep::Proved(hello) => {
                 let socket = socket.into_std().ok()?.into();
                 return Some(Authenticated { socket, stream: handshake.into_stream(), hello });
             }
-            Progress::Refused => return None,
-            Progress::Unfinished => {}
+            HandshakeStep::Refused => return None,
+            HandshakeStep::Unfinished => {}
         }
     }
 }

@@ -17,14 +17,14 @@ const RESULT: &str = "core::result::Result<";
 const OPTION: &str = "core::option::Option<";
 
 /// A result that ends the wait.
-pub(crate) struct Answer<T> {
+pub(crate) struct Success<T> {
     pub(crate) found: T,
     /// Describes the result, if it may also mean "not yet".
     pub(crate) unclear: Option<String>,
 }
 
 /// The error describes a result that means "not yet".
-pub(crate) fn answer<L: Look>(look: L) -> Result<Answer<L::Found>, String> {
+pub(crate) fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
     let (found, name) = (look.found()?, type_name::<L::Found>());
     let outer = if type_name::<L>().starts_with(OPTION) { "Some" } else { "Ok" };
     let unclear = match inner_bool(&found) {
@@ -40,7 +40,7 @@ pub(crate) fn answer<L: Look>(look: L) -> Result<Answer<L::Found>, String> {
             format!("a nested value that `peer` cannot look into, `{outer}({name})`; flatten it, for example with `?`")
         }),
     };
-    Ok(Answer { found, unclear })
+    Ok(Success { found, unclear })
 }
 
 /// Finds the `bool` in `value`. Within a `Result`, it can be found only if the type of the error is known.

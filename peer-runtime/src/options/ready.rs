@@ -13,7 +13,7 @@ mod check;
 mod url;
 
 pub(crate) use check::Check;
-pub(crate) use url::{Request, Server, Url};
+pub(crate) use url::{HttpRequest, Server, Url};
 
 /// The condition under which a [`program`](crate::StartOptions::program) counts as started.
 ///
@@ -244,7 +244,7 @@ impl ReadyCondition {
         let is_local = |ip: IpAddr| ip.is_loopback() && ip != Ipv4Addr::LOCALHOST;
         match self {
             Self::Tcp(at) => is_local(at.ip()),
-            Self::Http(url, _) => matches!(url.request, Ok(Request { server: Server::Ip(ip), .. }) if is_local(ip)),
+            Self::Http(url, _) => matches!(url.request, Ok(HttpRequest { server: Server::Ip(ip), .. }) if is_local(ip)),
             Self::File(_) | Self::Unix(_) => true,
             Self::Spawned | Self::Line(_) | Self::Probe(_) | Self::Check(_) => false,
         }

@@ -39,7 +39,7 @@ impl User {
         let account = match self {
             Self::OfCommand { uid, gid } => bare(uid.unwrap_or(own_uid), gid.unwrap_or(own_gid)),
             Self::Named(user) => match (accounts::find(user), user.parse()) {
-                (Some(accounts::Entry { credentials, name, home }), _) => {
+                (Some(accounts::UserEntry { credentials, name, home }), _) => {
                     Account { credentials, variables: vec![("HOME", home), ("USER", name.clone()), ("LOGNAME", name)] }
                 }
                 (None, Ok(uid)) => bare(uid, uid),

@@ -24,14 +24,14 @@ const OVERHEAD: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
 
-pub(crate) struct Console {
+pub(crate) struct Transcript {
     since: Instant,
     state: Mutex<ConsoleState>,
-    sink: Sink,
+    sink: Destination,
     longest: usize,
 }
 
-enum Sink {
+enum Destination {
     /// Standard error of this program.
     Stderr,
     /// A callback, for a test that displays its output live.
@@ -50,9 +50,9 @@ struct ConsoleState {
     is_muted: bool,
 }
 
-impl Console {
+impl Transcript {
     pub(crate) fn of_program() -> Self {
-        Self { sink: Sink::Stderr, ..Self::limited(LONGEST, KEPT) }
+        Self { sink: Destination::Stderr, ..Self::limited(LONGEST, KEPT) }
     }
 
     /// Creates a console that splits lines after `longest` bytes (which must be at least 4), and keeps up to `kept`
@@ -60,7 +60,7 @@ impl Console {
     pub(crate) fn limited(longest: usize, kept: usize) -> Self {
         let (partial, labels) = Default::default();
         let state = ConsoleState { partial, labels, log: BoundedLog::new(kept), is_muted: false };
-        Self { since: Instant::now(), state: Mutex::new(state), sink: Sink::Log, longest }
+        Self { since: Instant::now(), state: Mutex::new(state), sink: Destination::Log, longest }
     }
 
     pub(crate) fn label(&self, node: &str, label: &Arc<str>) {
@@ -104,7 +104,7 @@ impl Console {
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
         // Do not prefix a note with this process's own name on standard error. If this process is a node, its origin
         // adds the name.
-        let node = if matches!(self.sink, Sink::Stderr) && node == name::own() { "" } else { node };
+        let node = if matches!(self.sink, Destination::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
             self.show(&mut state, node, kind, format!("{NOTE}{line}").as_bytes());
@@ -124,7 +124,7 @@ impl Console {
     }
 
     pub(crate) fn is_live(&self) -> bool {
-        matches!(self.sink, Sink::Show(_))
+        matches!(self.sink, Destination::Show(_))
     }
 
     /// Returns the memory used by unfinished lines, in bytes.
@@ -135,17 +135,17 @@ impl Console {
 
     fn show(&self, state: &mut ConsoleState, node: &str, kind: LineKind, line: &[u8]) {
         match &self.sink {
-            Sink::Stderr => {
+            Destination::Stderr => {
                 let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
                 let shown = [node.as_bytes(), between, line, b"\n"].concat();
                 // The write fails if standard error is closed, in which case there is nowhere to show the line.
                 let _ = std::io::stderr().lock().write_all(&shown);
             }
-            Sink::Show(_) | Sink::Log => {
+            Destination::Show(_) | Destination::Log => {
                 let text = String::from_utf8_lossy(line).into_owned();
                 let is_shown = self.is_live() && !state.is_muted;
                 let line = Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown, kind };
-                if is_shown && let Sink::Show(show) = &self.sink {
+                if is_shown && let Destination::Show(show) = &self.sink {
                     show(state.labels.get(node).cloned(), format!("{node} | {}", line.text));
                 }
                 let bytes = line.bytes() + OVERHEAD;
@@ -156,9 +156,9 @@ impl Console {
 }
 
 // Methods for a test's console, whose log goes into the test's report.
-impl Console {
+impl Transcript {
     pub(crate) fn of_test(show: Option<Show>) -> Self {
-        Self { sink: show.map_or(Sink::Log, Sink::Show), ..Self::limited(LONGEST, KEPT) }
+        Self { sink: show.map_or(Destination::Log, Destination::Show), ..Self::limited(LONGEST, KEPT) }
     }
 
     pub(crate) fn flush(&self) {

@@ -16,13 +16,13 @@ use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::Error;
 
 use super::file::Earlier;
-use super::response::{NoStatus, Status};
+use super::response::{HttpStatus, NoStatus};
 use super::schedule::{PATIENCE, Schedule};
 use super::status::{Interrupt, Miss, ReadyStatus};
 use super::{check, http, port, probe, protocol, socket};
 use crate::faults::table;
 use crate::hosts::{self, HostConnection};
-use crate::options::{Exec, ReadyCondition, Request, Server, StartOptions, WaitBoot, abstract_name};
+use crate::options::{Exec, HttpRequest, ReadyCondition, Server, StartOptions, WaitBoot, abstract_name};
 use crate::output::tail::Tail;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
@@ -194,7 +194,7 @@ impl Attempts {
         self.not_connected(error)
     }
 
-    async fn look_at_url(&self, request: &Request, awaited: Option<u16>) -> ReadyStatus {
+    async fn look_at_url(&self, request: &HttpRequest, awaited: Option<u16>) -> ReadyStatus {
         let (at, stream) = match http::connect(self.options.endpoint(), request).await {
             Ok(connected) => connected,
             Err(error) => {
@@ -205,10 +205,10 @@ impl Attempts {
             }
         };
         ReadyStatus::NotYet(match http::get(stream, request).await {
-            Ok(Ok(Status { code, .. })) if awaited.map_or(code / 100 == 2, |awaited| awaited == code) => {
+            Ok(Ok(HttpStatus { code, .. })) if awaited.map_or(code / 100 == 2, |awaited| awaited == code) => {
                 return ReadyStatus::Ready;
             }
-            Ok(Ok(status @ Status { code, .. })) => Miss {
+            Ok(Ok(status @ HttpStatus { code, .. })) => Miss {
                 found: format!("the last status: {status}"),
                 // Give no advice for a 5xx status, which is normal for a server that is still starting.
                 advice: (200..500).contains(&code).then(|| {

@@ -9,12 +9,12 @@ use socket2::SockRef;
 use tokio::net::TcpStream;
 
 use super::port;
-use super::response::{self, NoStatus, Status};
-use crate::options::{Endpoint, Request, Server};
+use super::response::{self, HttpStatus, NoStatus};
+use crate::options::{Endpoint, HttpRequest, Server};
 
 /// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
 /// connecting failed.
-pub(super) async fn connect(from: Option<Endpoint>, request: &Request) -> Result<(SocketAddr, TcpStream), String> {
+pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> Result<(SocketAddr, TcpStream), String> {
     let addresses: Vec<SocketAddr> = match &request.server {
         Server::Localhost => {
             vec![(Ipv4Addr::LOCALHOST, request.port).into(), (Ipv6Addr::LOCALHOST, request.port).into()]
@@ -37,7 +37,7 @@ pub(super) async fn connect(from: Option<Endpoint>, request: &Request) -> Result
 
 /// Sends the request, and reads the status of the response. The outer error describes how the connection ended without
 /// a reply.
-pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Result<Status, NoStatus>, String> {
+pub(super) async fn get(stream: TcpStream, request: &HttpRequest) -> Result<Result<HttpStatus, NoStatus>, String> {
     let reply = exchange(&stream, request.text.as_bytes()).await?;
     if reply.is_ok() {
         io_thread::spawn(async move { drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await) });
@@ -46,7 +46,7 @@ pub(super) async fn get(stream: TcpStream, request: &Request) -> Result<Result<S
 }
 
 /// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is as for [`get`].
-pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> Result<Result<Status, NoStatus>, String> {
+pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> Result<Result<HttpStatus, NoStatus>, String> {
     write(stream, bytes).await.map_err(|error| error.to_string())?;
     let mut received = Vec::new();
     loop {

@@ -17,12 +17,12 @@ const SWITCHING_PROTOCOLS: u16 = 101;
 const FRAME_HEADER: usize = 9;
 
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Status {
+pub(crate) struct HttpStatus {
     pub(crate) code: u16,
     reason: String,
 }
 
-impl fmt::Display for Status {
+impl fmt::Display for HttpStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(format!("{} {}", self.code, self.reason).trim_end())
     }
@@ -50,7 +50,7 @@ impl fmt::Display for NoStatus {
 }
 
 /// Reads the final status from the first bytes of a response. Returns `None` if it needs more bytes.
-pub(crate) fn status(received: &[u8]) -> Result<Option<Status>, NoStatus> {
+pub(crate) fn status(received: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     match received {
         // A record with an alert or a handshake message.
         [0x15 | 0x16, 3, ..] => return Err(NoStatus::Tls),
@@ -73,7 +73,7 @@ pub(crate) fn status(received: &[u8]) -> Result<Option<Status>, NoStatus> {
 }
 
 /// Parses a status line. Returns `None` if it is incomplete.
-fn status_line(line: &[u8]) -> Result<Option<Status>, NoStatus> {
+fn status_line(line: &[u8]) -> Result<Option<HttpStatus>, NoStatus> {
     let mut known = line.to_vec();
     // A client must treat a higher minor version as the highest that it knows, but httparse refuses it.
     if let [b'H', b'T', b'T', b'P', b'/', b'1', b'.', minor @ b'2'..=b'9', ..] = &mut known[..] {
@@ -82,7 +82,7 @@ fn status_line(line: &[u8]) -> Result<Option<Status>, NoStatus> {
     let mut response = Response::new(&mut []);
     response.parse(&known).map_err(|_| NoStatus::Other(line[..line.len().min(QUOTED)].escape_ascii().to_string()))?;
     let status = response.code.zip(response.reason);
-    Ok(status.map(|(code, reason)| Status { code, reason: truncate::start(reason, QUOTED).to_owned() }))
+    Ok(status.map(|(code, reason)| HttpStatus { code, reason: truncate::start(reason, QUOTED).to_owned() }))
 }
 
 #[cfg(test)]

@@ -31,11 +31,11 @@ const MODE: u32 = 0o1711;
 #[derive(Debug, Default)]
 pub(crate) struct Annex {
     path: OnceLock<PathBuf>,
-    state: Mutex<State>,
+    state: Mutex<AnnexState>,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct AnnexState {
     /// The number of directories in the annex. It is created with the first one.
     entries: usize,
     /// The directories of peers in the annex, by their usual place.
@@ -51,7 +51,7 @@ impl Annex {
     }
 
     /// Returns an unused path in the annex.
-    fn next(&self, state: &mut State) -> io::Result<PathBuf> {
+    fn next(&self, state: &mut AnnexState) -> io::Result<PathBuf> {
         if state.has_ended {
             return Err(io::Error::other("the scope has ended"));
         }
@@ -96,7 +96,7 @@ impl Annex {
 
     /// Removes the annex. With `keep`, the directories of peers first return to their usual places.
     pub(super) fn end(&self, keep: bool) {
-        let state = std::mem::replace(&mut *self.state.lock(), State { has_ended: true, ..State::default() });
+        let state = std::mem::replace(&mut *self.state.lock(), AnnexState { has_ended: true, ..AnnexState::default() });
         for (usual, path) in state.moved.iter().filter(|(usual, path)| keep && usual.is_symlink() && path.exists()) {
             if let Err(error) = fs::remove_file(usual).and_then(|()| foreign_tree::relocate(path, usual)) {
                 // A full disk may have room only for the name of this file.

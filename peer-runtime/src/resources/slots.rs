@@ -53,7 +53,7 @@ pub struct Taken {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Wait {
+pub struct SlotWait {
     pub time: Duration,
     /// Number of slots that the test is waiting for.
     pub slots: usize,
@@ -61,7 +61,7 @@ pub struct Wait {
     pub of: usize,
 }
 
-impl fmt::Display for Wait {
+impl fmt::Display for SlotWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { time, slots, of } = self;
         let time = timeouts::display(*time);
@@ -87,7 +87,7 @@ impl Slots {
 
     /// Waits for `weight` slots, clamped to between 1 and the budget. If `weight` is [`ALONE`], waits for all slots.
     /// Returns `None` if the wait is cancelled.
-    fn take(&self, weight: u32, cancel: &Cancel, on_wait: &mut dyn FnMut(&Wait)) -> io::Result<Option<Taken>> {
+    fn take(&self, weight: u32, cancel: &Cancel, on_wait: &mut dyn FnMut(&SlotWait)) -> io::Result<Option<Taken>> {
         let of = if weight == ALONE { self.files.len() } else { self.budget };
         let weight = clamp(weight, of);
         let since = Instant::now();
@@ -96,7 +96,7 @@ impl Slots {
             let time = timeouts::long(reports);
             if since.elapsed() >= time {
                 reports += 1;
-                on_wait(&Wait { time, slots: weight, of });
+                on_wait(&SlotWait { time, slots: weight, of });
             }
             timeouts::long(reports).saturating_sub(since.elapsed())
         };
@@ -148,7 +148,7 @@ pub fn keep_to(jobs: Option<u32>, machines: u32) -> u32 {
 /// the wait gets long.
 ///
 /// On an error the test runs without a budget: see [`take_problem`].
-pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Taken> {
+pub fn take_for(weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Taken> {
     let Some((slots, cancel)) = &*SHARED else { return Some(Taken::default()) };
     slots.take(weight, cancel, on_wait).unwrap_or_else(|error| {
         report(&error);

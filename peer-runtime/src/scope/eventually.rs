@@ -11,8 +11,8 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::foreign::client_errors;
 
 use super::current;
-use super::lane::Attempts;
-use crate::options::answer::{Answer, answer};
+use super::lane::Polls;
+use crate::options::answer::{Success, answer};
 use crate::options::look::Look;
 use crate::verdicts::caveat::Doubt;
 
@@ -99,14 +99,14 @@ where
         let record = move |failure: Option<&str>| {
             let Some(test) = current::test() else { return };
             let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
-            test.lane().tried(Attempts { call, location: at, first: looks, last: looks, begun, ended, failure });
+            test.lane().tried(Polls { call, location: at, first: looks, last: looks, begun, ended, failure });
         };
         let Some(seen) = io_thread::within(deadline, look()).await else {
             record(Some(UNFINISHED));
             return give_up(looks, &unfinished, was_quick && begun.elapsed() < QUICK);
         };
         let last = match answer(seen) {
-            Ok(Answer { found, unclear }) => {
+            Ok(Success { found, unclear }) => {
                 if let Some(answer) = unclear {
                     let doubt = Doubt::UnclearAnswer { wait: format!("`eventually` at {at}"), answer };
                     current::scope().incidents().raise(doubt);

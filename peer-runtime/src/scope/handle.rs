@@ -19,7 +19,7 @@ use crate::faults::network::ScopeNetwork;
 use crate::faults::session::OnLost;
 use crate::options::StartOptions;
 use crate::options::loan::Loans;
-use crate::output::transcript::{Console, Show};
+use crate::output::transcript::{Show, Transcript};
 use crate::process::client::leader_of_run;
 use crate::resources::Resources;
 use crate::state::scoped_names::ScopedNames;
@@ -36,7 +36,7 @@ pub use explorations::Replayable;
 pub use records::{Attachment, SharedServers};
 
 /// A callback that receives the report when a linked peer with `PeerDown::Crash` goes down.
-pub(crate) type Listener = Arc<dyn Fn(String) + Send + Sync>;
+pub(crate) type OnCrash = Arc<dyn Fn(String) + Send + Sync>;
 
 /// Owns the resources of a test or of the whole process. Users see it through [`crate::Scope`].
 #[derive(Clone)]
@@ -48,11 +48,11 @@ pub(crate) struct ScopeState {
     pub(super) names: ScopedNames,
     pub(super) mailboxes: Arc<Mailboxes>,
     barriers: Arc<Barriers>,
-    pub(super) console: Arc<Console>,
+    pub(super) console: Arc<Transcript>,
     /// Why the scope ended; set when it ends.
     pub(super) ended: OnceLock<String>,
     /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to no test.
-    pub(super) listener: Option<Listener>,
+    pub(super) listener: Option<OnCrash>,
     incidents: Arc<Incidents>,
     consumers: Arc<Consumers>,
     /// The scopes of the enclosing groups. This scope may use their peers.
@@ -64,7 +64,7 @@ pub(crate) struct ScopeState {
     pub(super) test_options: OnceLock<StartOptions>,
     cleanups: Cleanups,
     network: ScopeNetwork,
-    records: records::Records,
+    records: records::ReportRecords,
     explorations: explorations::Explorations,
     /// What the nemesis and the histories record. Its type belongs to a later layer.
     trial: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
@@ -75,7 +75,7 @@ impl Scope {
     pub(crate) fn of_program() -> Self {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
-        let (console, resources) = (Console::of_program(), Resources::new(None, leader_of_run));
+        let (console, resources) = (Transcript::of_program(), Resources::new(None, leader_of_run));
         let scope = Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new());
         scope.incidents().opened();
         scope
@@ -83,16 +83,16 @@ impl Scope {
 
     /// Creates the scope of the test `name`. `outer` lists the scopes of the enclosing groups, outermost first. If
     /// `show` is given, it receives the output live; otherwise the scope only logs the output.
-    pub fn of_test(name: String, show: Option<Show>, listener: Listener, outer: Vec<Self>) -> Self {
+    pub fn of_test(name: String, show: Option<Show>, listener: OnCrash, outer: Vec<Self>) -> Self {
         let resources = Resources::new(Some(&name), leader_of_run);
-        Self::new(name, node::route::mailboxes(), Console::of_test(show), Some(listener), resources, outer)
+        Self::new(name, node::route::mailboxes(), Transcript::of_test(show), Some(listener), resources, outer)
     }
 
     fn new(
         name: String,
         mailboxes: Arc<Mailboxes>,
-        console: Console,
-        listener: Option<Listener>,
+        console: Transcript,
+        listener: Option<OnCrash>,
         resources: Resources,
         outer: Vec<Self>,
     ) -> Self {
@@ -118,7 +118,7 @@ impl Scope {
             time_off: TimeOff::default(),
             test_options: OnceLock::new(),
             cleanups: Cleanups::default(),
-            records: records::Records::new(),
+            records: records::ReportRecords::new(),
             explorations: Default::default(),
             trial: OnceLock::new(),
             resources: Arc::new(resources),

@@ -23,7 +23,7 @@ const LONGEST_RESULT: usize = 1 << 10;
 
 /// Consecutive attempts of one call of `eventually` that had the same result.
 #[derive(Clone, Debug)]
-pub(crate) struct Attempts {
+pub(crate) struct AttemptSeries {
     /// Identifies the `eventually` call, to tell concurrent calls apart.
     pub(super) call: u64,
     pub(crate) location: &'static Location<'static>,
@@ -38,18 +38,18 @@ pub(crate) struct Attempts {
 
 #[derive(Default)]
 pub struct Lane {
-    output: Mutex<Output>,
-    attempts: Mutex<VecDeque<Attempts>>,
+    output: Mutex<TestOutput>,
+    attempts: Mutex<VecDeque<AttemptSeries>>,
     polled_until: Mutex<Option<Instant>>,
 }
 
-struct Output {
+struct TestOutput {
     lines: BoundedLog<(Instant, String)>,
     /// The unfinished last line, and when it began.
     partial: Option<(Instant, Vec<u8>)>,
 }
 
-impl Default for Output {
+impl Default for TestOutput {
     fn default() -> Self {
         Self { lines: BoundedLog::new(OUTPUT), partial: None }
     }
@@ -74,7 +74,7 @@ impl Lane {
     }
 
     /// Records an attempt. If the previous attempt of the same call had the same result, extends that series instead.
-    pub(super) fn tried(&self, mut attempt: Attempts) {
+    pub(super) fn tried(&self, mut attempt: AttemptSeries) {
         attempt.failure = attempt.failure.map(|text| truncate::start(&text, LONGEST_RESULT).to_owned());
         let mut all = self.attempts.lock();
         let before = all.iter_mut().rfind(|series| series.call == attempt.call);
@@ -107,7 +107,7 @@ impl Lane {
         let partial = output.partial.iter().map(|(at, line)| (*at, String::from_utf8_lossy(line).into_owned()));
         let lines = output.lines.iter().cloned().chain(partial);
         let lines = lines.map(|(at, text)| TestActivity::Line { at: time(at), text });
-        let series = |Attempts { location, first, last, begun, ended, failure, .. }| TestActivity::Attempts {
+        let series = |AttemptSeries { location, first, last, begun, ended, failure, .. }| TestActivity::Attempts {
             at: time(begun),
             took: ended - begun,
             location: location.into(),
@@ -132,9 +132,9 @@ mod tests {
         lane.entries(Instant::now()).into_iter().map(show).collect()
     }
 
-    fn attempt(call: u64, number: u32, failure: &str) -> Attempts {
+    fn attempt(call: u64, number: u32, failure: &str) -> AttemptSeries {
         let (now, location, failure) = (Instant::now(), Location::caller(), Some(failure.to_owned()));
-        Attempts { call, location, first: number, last: number, begun: now, ended: now, failure }
+        AttemptSeries { call, location, first: number, last: number, begun: now, ended: now, failure }
     }
 
     #[test]

@@ -39,13 +39,13 @@ impl PeerEntry {
         self.peer.weak().strong_count() > 1
     }
 
-    fn process(&self) -> Process {
-        Process { current: self.peer.current(), is_linked: self.is_linked, is_held: self.is_held() }
+    fn process(&self) -> Survivor {
+        Survivor { current: self.peer.current(), is_linked: self.is_linked, is_held: self.is_held() }
     }
 }
 
 /// The current process of a peer that survives its scope.
-pub(crate) struct Process {
+pub(crate) struct Survivor {
     pub(super) current: Arc<Incarnation>,
     pub(super) is_linked: bool,
     /// Whether code outside the scope has a handle to the peer.
@@ -118,7 +118,7 @@ impl Peers {
     }
 
     /// The peers that survive the scope.
-    pub(super) fn survivors(&self) -> Vec<Process> {
+    pub(super) fn survivors(&self) -> Vec<Survivor> {
         self.entries.lock().iter().filter(|entry| entry.survives).map(PeerEntry::process).collect()
     }
 
@@ -169,7 +169,7 @@ impl Peers {
         self.entries.lock().iter().filter(|entry| entry.is_held()).map(|entry| entry.peer.clone()).collect()
     }
 
-    pub(super) fn processes(&self) -> Vec<Process> {
+    pub(super) fn processes(&self) -> Vec<Survivor> {
         self.entries.lock().iter().map(PeerEntry::process).collect()
     }
 
@@ -188,7 +188,7 @@ impl Peers {
     }
 
     /// Drops the peers, except the survivors for which `keeps` returns true.
-    pub(crate) fn clear(&self, keeps: impl Fn(&Process) -> bool) {
+    pub(crate) fn clear(&self, keeps: impl Fn(&Survivor) -> bool) {
         self.entries.lock().retain(|entry| entry.survives && keeps(&entry.process()));
     }
 

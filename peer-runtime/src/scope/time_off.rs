@@ -6,13 +6,13 @@ use peer_base::util::mutex::Mutex;
 
 /// The time of builds. Every test of the process gets it, because any of them may be waiting for the result, as in a
 /// `LazyLock`.
-pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(Taken { total: Duration::ZERO, current: Vec::new() }));
+pub(super) static BUILDS: TimeOff = TimeOff(Mutex::new(TimeTaken { total: Duration::ZERO, current: Vec::new() }));
 
 #[derive(Default)]
-pub struct TimeOff(Mutex<Taken>);
+pub struct TimeOff(Mutex<TimeTaken>);
 
 #[derive(Default)]
-struct Taken {
+struct TimeTaken {
     /// The time of the finished activities.
     total: Duration,
     /// When each current activity began, and how much of its time is off.

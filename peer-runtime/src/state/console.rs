@@ -32,7 +32,7 @@ pub(crate) struct Console {
     start: u64,
     /// How many processes of the peer have begun, including this one.
     number: u64,
-    end: Mutex<End>,
+    end: Mutex<OutputEnd>,
     pub(crate) announcements: Mutex<Announcements>,
     has_printed_crash: AtomicBool,
     /// Notified when more output arrives, and when the peer is down.
@@ -42,7 +42,7 @@ pub(crate) struct Console {
 }
 
 /// The current end of a process's output.
-struct End {
+struct OutputEnd {
     position: u64,
     /// Holds the lines that are still incomplete at `position`.
     splitter: Splitter,
@@ -61,7 +61,8 @@ impl Console {
         announcements: Announcements,
     ) -> Self {
         let (start, number) = journal.lock().begin_process();
-        let end = Mutex::new(End { position: start, splitter: Splitter::default(), marks: [start; 2], behind_mark: 0 });
+        let end =
+            Mutex::new(OutputEnd { position: start, splitter: Splitter::default(), marks: [start; 2], behind_mark: 0 });
         let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
         let (announcements, has_printed_crash) = (Mutex::new(announcements), AtomicBool::new(false));
         Self {

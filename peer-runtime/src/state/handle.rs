@@ -16,9 +16,9 @@ use tokio::sync::Notify;
 use super::incarnation::Incarnation;
 use super::own_files::Copied;
 use super::scoped_names::ScopedNames;
-use crate::faults::clock::WallClock;
+use crate::faults::clock::ClockDevice;
 use crate::faults::device::Device;
-use crate::hosts::location::Location;
+use crate::hosts::location::HostLocation;
 use crate::options::StartOptions;
 use crate::options::kind::PeerKind;
 use crate::output::journal::Journal;
@@ -69,7 +69,7 @@ pub(crate) struct LaunchSpec {
     /// peer's directory.
     pub(crate) id: NodeId,
     /// The host on which the peer runs, or `None` for this machine.
-    pub(crate) location: Option<Location>,
+    pub(crate) location: Option<HostLocation>,
     pub(crate) kind: PeerKind,
     /// The options that the user has set. Reports list these.
     pub(crate) given: Arc<StartOptions>,
@@ -85,7 +85,7 @@ pub(crate) struct LaunchSpec {
     pub(crate) owner: Arc<dyn Adopter>,
     pub(crate) linked: bool,
     pub(crate) disk: Option<Arc<dyn Device>>,
-    pub(crate) clock: Option<Arc<dyn WallClock>>,
+    pub(crate) clock: Option<Arc<dyn ClockDevice>>,
     pub(crate) copied: Arc<Mutex<Copied>>,
     pub(crate) journal: Arc<Mutex<Journal>>,
     pub(crate) leniency: Leniency,

@@ -29,13 +29,13 @@ pub(crate) struct Copied {
     options: Weak<StartOptions>,
     /// The copied files, by their path relative to the peer's directory. If one of them is missing, the peer has
     /// deleted it.
-    paths: HashMap<PathBuf, Source>,
+    paths: HashMap<PathBuf, FileSource>,
 }
 
 /// The source path of a copied file on this machine, and its modification time. For a link, only its target.
-type Source = (PathBuf, Option<SystemTime>);
+type FileSource = (PathBuf, Option<SystemTime>);
 
-fn source(file: &CopiedFile) -> Source {
+fn source(file: &CopiedFile) -> FileSource {
     if let Some(target) = &file.link {
         return (target.clone(), None);
     }
@@ -43,7 +43,7 @@ fn source(file: &CopiedFile) -> Source {
 }
 
 /// Describes the files that were not copied.
-pub(crate) struct Kept {
+pub(crate) struct KeptFiles {
     /// The note to show on the console, if the peer's directory keeps its own version of some files.
     pub(crate) note: Option<String>,
     /// The symbolic links that cannot be copied.
@@ -68,7 +68,7 @@ pub(crate) async fn copy(
     copied: &Mutex<Copied>,
     host: Option<&Arc<HostConnection>>,
     directory: Option<&Path>,
-) -> Result<Option<Kept>, Error> {
+) -> Result<Option<KeptFiles>, Error> {
     let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
     let is_first = copied.lock().options.strong_count() == 0;
     let (files, left_out) = {
@@ -110,7 +110,7 @@ pub(crate) async fn copy(
             outdated.get_or_insert_with(|| file.to.clone());
         }
     }
-    Ok(Some(Kept { note: note(&files, &placed), left_out, outdated }))
+    Ok(Some(KeptFiles { note: note(&files, &placed), left_out, outdated }))
 }
 
 fn note(files: &[CopiedFile], placed: &[Placed]) -> Option<String> {

@@ -9,18 +9,18 @@ use std::sync::Arc;
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 
-use crate::hosts::location::Location;
+use crate::hosts::location::HostLocation;
 
 /// Maps each peer name to the location and identity of every peer that has used the name.
 #[derive(Default)]
 pub struct ScopedNames(Mutex<HashMap<String, Vec<Located>>>);
 
-type Located = (Option<Location>, NodeId);
+type Located = (Option<HostLocation>, NodeId);
 
 impl ScopedNames {
     /// Returns the identity of a peer. The scoped name is `name`, or `name@host` if a peer on another host used `name`
     /// first. A later peer with the same name and location gets the same identity, and therefore the same directory.
-    pub(crate) fn of(&self, name: &str, location: Option<&Location>, label: Option<Arc<str>>) -> NodeId {
+    pub(crate) fn of(&self, name: &str, location: Option<&HostLocation>, label: Option<Arc<str>>) -> NodeId {
         let mut all = self.0.lock();
         let known = all.entry(name.to_owned()).or_default();
         if let Some((_, id)) = known.iter().find(|(other, _)| other.as_ref() == location) {
@@ -28,7 +28,8 @@ impl ScopedNames {
         }
         let mut scoped = name.to_owned();
         if !known.is_empty() {
-            scoped = format!("{name}@{}", location.map_or_else(peer_base::util::name::short_host, Location::to_string));
+            scoped =
+                format!("{name}@{}", location.map_or_else(peer_base::util::name::short_host, HostLocation::to_string));
         }
         while known.iter().any(|(_, other)| *other.name == scoped) {
             scoped = format!("{scoped}-{}", known.len() + 1);

@@ -267,9 +267,9 @@ impl fmt::Display for Doubt {
 /// A warning that a passing test may prove less than it seems to. It is printed unless it is withdrawn. Clones refer to
 /// the same warning.
 #[derive(Clone)]
-pub struct Caveat(Arc<Record>);
+pub struct Caveat(Arc<CaveatState>);
 
-struct Record {
+struct CaveatState {
     doubt: Doubt,
     is_withdrawn: AtomicBool,
     is_refuted: Box<dyn Fn() -> bool + Send + Sync + RefUnwindSafe>,
@@ -282,7 +282,7 @@ impl Caveat {
 
     /// Creates a caveat for an effect that causes no event. It counts as withdrawn while `is_refuted` returns true.
     pub fn unless(doubt: Doubt, is_refuted: impl Fn() -> bool + Send + Sync + RefUnwindSafe + 'static) -> Self {
-        Self(Arc::new(Record { doubt, is_withdrawn: false.into(), is_refuted: Box::new(is_refuted) }))
+        Self(Arc::new(CaveatState { doubt, is_withdrawn: false.into(), is_refuted: Box::new(is_refuted) }))
     }
 
     pub fn withdraw(&self) {

@@ -16,7 +16,7 @@ use super::caveat::{Caveat, Doubt};
 use super::incident::{Follows, Incident, InnerCrash, Judged, PrintedCrash};
 use super::teardown::ServerDrop;
 use super::unexpected_exit::UnexpectedExit;
-use super::verdict::{self, Bond, Concern, Context, Facts, Judgement, User};
+use super::verdict::{self, Bond, Concern, Context, Facts, Judgement, Sharer};
 use super::warning::{Policy, Warning};
 use crate::options::Crashes;
 
@@ -54,7 +54,7 @@ struct Entry {
     incident: Incident,
     added: Instant,
     /// The tests that could use the peer at that time. Each is added when it ends.
-    users: Vec<User>,
+    users: Vec<Sharer>,
     /// Whether this is the first report of its node since the end of the scope failed a wait of that node.
     follows_wait: bool,
     /// For a warning of one check of an exploration, what that check has found.
@@ -254,7 +254,7 @@ impl Incidents {
     }
 
     /// Adds a user to the incidents since `since`. `user` receives the peer of an incident, and its users so far.
-    pub(crate) fn share(&self, since: Instant, user: impl Fn(Option<&str>, &[User]) -> Option<User>) {
+    pub(crate) fn share(&self, since: Instant, user: impl Fn(Option<&str>, &[Sharer]) -> Option<Sharer>) {
         for entry in self.list.lock().entries.iter_mut().rev().take_while(|entry| entry.added >= since) {
             entry.users.extend(user(entry.incident.node(), &entry.users));
         }
@@ -328,7 +328,7 @@ impl List {
     }
 
     /// Other tests have no say about the private peers of a test.
-    fn users<'a>(&self, entry: &'a Entry) -> &'a [User] {
+    fn users<'a>(&self, entry: &'a Entry) -> &'a [Sharer] {
         if self.end.is_shared(entry.incident.node(), entry.added) { &entry.users } else { &[] }
     }
 

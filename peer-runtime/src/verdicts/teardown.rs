@@ -41,10 +41,10 @@ pub(crate) struct Series {
 }
 
 #[derive(Default)]
-pub(crate) struct Teardown(Mutex<State>);
+pub(crate) struct Teardown(Mutex<TeardownState>);
 
 #[derive(Default)]
-struct State {
+struct TeardownState {
     series: Series,
     /// The peers that the series is waiting for.
     ending: Vec<String>,
@@ -83,7 +83,11 @@ impl Teardown {
     pub(crate) fn take(&self, now: Instant) -> Series {
         let series = self.series(now);
         let mut state = self.0.lock();
-        *state = State { failed_at: state.failed_at, final_view: state.final_view.take(), ..State::default() };
+        *state = TeardownState {
+            failed_at: state.failed_at,
+            final_view: state.final_view.take(),
+            ..TeardownState::default()
+        };
         series
     }
 

@@ -148,7 +148,7 @@ impl Concern {
 
 /// A test that could use a peer which it does not own, at the time of an incident.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct User {
+pub(crate) struct Sharer {
     /// It may be empty if the policy is the default.
     pub(crate) test: Arc<str>,
     pub(crate) policy: Policy,
@@ -172,7 +172,7 @@ pub(crate) fn is_incident(ending: &Ending) -> bool {
 pub(crate) fn of_users(
     judge: impl Fn(Policy) -> Judgement,
     owner: Policy,
-    users: &[User],
+    users: &[Sharer],
 ) -> (Judgement, Option<DecidedBy>) {
     let verdicts: Vec<_> = users.iter().map(|user| (judge(owner.and(user.policy)), user)).collect();
     let excusing = verdicts.iter().find(|(verdict, _)| *verdict == Judgement::Asked);

@@ -23,7 +23,7 @@ pub(super) struct Escapes {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Change {
-    WallClock,
+    ClockDevice,
     AllClocks,
 }
 
@@ -39,10 +39,10 @@ impl Escapes {
             Event::Missed { .. } if self.missed.is_some() => return,
             Event::Missed { process, why } => {
                 let what = self.missed.insert(format!("{process} did not get the node's clock: {why}")).clone();
-                (Change::WallClock, Doubt::ClockMissed { node, what })
+                (Change::ClockDevice, Doubt::ClockMissed { node, what })
             }
             Event::Unfollowed { program, escape: Escape { what, remedy, is_wall } } => {
-                let change = if is_wall { Change::WallClock } else { Change::AllClocks };
+                let change = if is_wall { Change::ClockDevice } else { Change::AllClocks };
                 (change, Doubt::ClockNotFollowed { node, program, call: what, remedy })
             }
         });

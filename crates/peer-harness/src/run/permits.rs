@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use peer_base::util::mutex::{Condvar, Mutex};
-use peer_runtime::resources::slots::{self, Wait};
+use peer_runtime::resources::slots::{self, SlotWait};
 
 use super::cancel::{Cancel, Subscription};
 
@@ -67,7 +67,7 @@ impl Limiter {
 
     /// Waits for the slots that a test or a hook needs. Returns `None` once the run is interrupted. Calls `on_wait` if
     /// other runs hold the shared slots for a long time.
-    pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Permit> {
+    pub(super) fn acquire(&self, weight: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Permit> {
         let LimiterState { capacity, queue, changed, cancel, reservation } = &*self.0;
         let slots = weight.clamp(1, *capacity);
         let mut queue = queue.lock();
@@ -97,7 +97,7 @@ impl Limiter {
 
     /// Reserves slots for a group and its contents. `all` is the total number, and the group itself uses `weight` of
     /// them. Returns a limiter that grants the remaining slots to the nested tests and groups.
-    pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&Wait)) -> Option<Self> {
+    pub(super) fn reserve(&self, weight: u32, all: u32, on_wait: &mut dyn FnMut(&SlotWait)) -> Option<Self> {
         let permit = self.acquire(all, on_wait)?;
         // Leave at least one slot. Even if slots are scarce, the nested tests can then run one after the other.
         let capacity = permit.slots.saturating_sub(weight).max(1);

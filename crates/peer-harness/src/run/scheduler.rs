@@ -15,7 +15,7 @@ use peer_report::problem::Problem;
 use peer_report::render::result::Rendered;
 use peer_report::report::OF_CAMPAIGN;
 use peer_report::verdict::{SkippedBy, TestVerdict};
-use peer_runtime::resources::slots::{self, Wait};
+use peer_runtime::resources::slots::{self, SlotWait};
 use peer_runtime::scope::{self, Scope, Show};
 
 use super::attempt::{self, Level, Surroundings};
@@ -133,7 +133,7 @@ impl Scheduler<'_> {
     }
 
     /// Returns a callback that reports a long wait for slots that other runs hold.
-    fn on_wait<'a>(&'a self, name: &'a str, kind: UnitKind) -> impl FnMut(&Wait) + 'a {
+    fn on_wait<'a>(&'a self, name: &'a str, kind: UnitKind) -> impl FnMut(&SlotWait) + 'a {
         move |wait| self.sink.send(Event::UnitWaiting { name: name.to_owned(), kind, wait: wait.clone() })
     }
 

@@ -18,7 +18,7 @@ pub(super) const ANCHOR: [&str; 2] = ["-user", "peer"];
 
 /// The paths and settings that the origin has prepared for one start of an Erlang node.
 #[derive(Debug, Default)]
-pub(crate) struct Start {
+pub(crate) struct StartFlags {
     /// The real `erl` executable, if the `erl` command is a version manager's shim.
     pub(crate) erl: Option<PathBuf>,
     /// The path for the node's crash dump. `None` if the user has chosen a path.
@@ -82,7 +82,7 @@ pub(crate) fn interface_config(ip: Ipv4Addr) -> String {
     format!("[{{kernel, [{{inet_dist_use_interface, {{{}}}}}]}}].\n", ip.to_string().replace('.', ","))
 }
 
-impl Start {
+impl StartFlags {
     /// Builds the spawn request for this start. `base` is the request built from the options alone.
     pub(crate) fn request(&self, base: &SpawnRequest) -> SpawnRequest {
         SpawnRequest {
@@ -192,12 +192,12 @@ mod tests {
         }
     }
 
-    fn line(start: &Start, args: &[&str]) -> OsString {
+    fn line(start: &StartFlags, args: &[&str]) -> OsString {
         start.request(&base(args, &[])).args.join(OsStr::new(" "))
     }
 
-    fn of_release() -> Start {
-        Start {
+    fn of_release() -> StartFlags {
+        StartFlags {
             erl: Some("/otp/erl".into()),
             dump: Some("/n/dump".into()),
             origin: Some(Origin::Process("PID".to_owned())),
@@ -224,7 +224,7 @@ mod tests {
         let expected = "+S 1:1 -user peer -env HOME /home -sname n@localhost -start_epmd false -config /n/ip.config \
             -boot_var SYSTEM_LIB_DIR /otp/lib -config /n/sys.config -args_file /n/vm.args -origin PID -config own -extra a";
         assert_eq!(line(&of_release(), &["+S", "1:1", "-user", "peer", "-config", "own", "-extra", "a"]), expected);
-        assert_eq!(line(&Start::default(), &["-user", "peer", "-x"]), "-user peer -x");
+        assert_eq!(line(&StartFlags::default(), &["-user", "peer", "-x"]), "-user peer -x");
     }
 
     #[test]
@@ -241,7 +241,7 @@ mod tests {
 
     #[test]
     fn flags_are_quoted_in_a_line_for_a_shell() {
-        let start = Start { libraries: vec!["/my lib".into()], ..Start::default() };
+        let start = StartFlags { libraries: vec!["/my lib".into()], ..StartFlags::default() };
         let args = |args| start.request(&base(args, &[])).args;
         assert_eq!(args(&["-c", "erl -user peer -x"]), ["-c", "erl -user peer -pa '/my lib' -x"]);
         assert_eq!(args(&["-x"]), ["-x", "-pa", "/my lib"]);
@@ -250,14 +250,14 @@ mod tests {
     #[test]
     fn a_node_dials_all_addresses_of_its_origin() {
         let addresses = ["127.0.0.1:7", "[::1]:7"].map(|address| address.parse().unwrap());
-        let start = Start { origin: Some(Origin::Tcp(addresses.into())), ..Start::default() };
+        let start = StartFlags { origin: Some(Origin::Tcp(addresses.into())), ..StartFlags::default() };
         assert_eq!(line(&start, &ANCHOR), "-user peer -origin 127.0.0.1,::1 7");
     }
 
     #[test]
     fn a_node_elsewhere_stays_on_loopback_unless_the_user_chooses_an_interface() {
         let name = Name { text: "n@127.0.0.1".to_owned(), is_long: true, needs_loopback_flag: true };
-        let start = Start { name: Some(name), ..Start::default() };
+        let start = StartFlags { name: Some(name), ..StartFlags::default() };
         assert_eq!(line(&start, &ANCHOR), "-user peer -kernel inet_dist_use_interface loopback -name n@127.0.0.1");
         let own = ["-user", "peer", "-kernel", "inet_dist_use_interface", "any"];
         assert_eq!(line(&start, &own), "-user peer -name n@127.0.0.1 -kernel inet_dist_use_interface any");

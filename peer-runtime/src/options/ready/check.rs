@@ -13,9 +13,9 @@ use crate::options::look::Look;
 
 /// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
 /// Otherwise the future describes the result if it is unclear.
-type Call = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
+type CheckFn = Pin<Box<dyn Future<Output = Result<Option<String>, String>>>>;
 
-struct Closure(Option<Box<dyn Fn(IpAddr) -> Call + Send + Sync>>);
+struct Closure(Option<Box<dyn Fn(IpAddr) -> CheckFn + Send + Sync>>);
 
 /// Dropping the closure's captured values may block or panic, so the I/O thread hands the closure to another thread to
 /// drop.
@@ -47,7 +47,7 @@ impl Check {
         check: impl AsyncFn(IpAddr) -> L + Send + Sync + 'static,
     ) -> Self {
         let check = Arc::new(check);
-        let call = move |ip| -> Call {
+        let call = move |ip| -> CheckFn {
             let check = Arc::clone(&check);
             Box::pin(async move { Ok(answer(check(ip).await)?.unclear) })
         };

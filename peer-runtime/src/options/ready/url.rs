@@ -19,11 +19,11 @@ pub(crate) struct Url {
     /// The URL as the user typed it, but with the user name and the password hidden.
     shown: String,
     /// The parsed request, or a description of what is wrong with the URL.
-    pub(crate) request: Result<Request, &'static str>,
+    pub(crate) request: Result<HttpRequest, &'static str>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Request {
+pub(crate) struct HttpRequest {
     pub(crate) server: Server,
     pub(crate) port: u16,
     /// The complete text of the HTTP request. It may contain a password.
@@ -67,7 +67,7 @@ impl Url {
     }
 }
 
-fn request(user: Option<&str>, authority: &str, path: &str) -> Result<Request, &'static str> {
+fn request(user: Option<&str>, authority: &str, path: &str) -> Result<HttpRequest, &'static str> {
     let (host, port) = match authority.rsplit_once(':') {
         Some((host, port)) if !authority.ends_with(']') => (host, Some(port)),
         _ => (authority, None),
@@ -85,7 +85,7 @@ fn request(user: Option<&str>, authority: &str, path: &str) -> Result<Request, &
         "GET {root}{path} HTTP/1.1\r\nHost: {host}{port}\r\nUser-Agent: peer\r\nAccept: */*\r\n{authorization}\
         Connection: close\r\n\r\n"
     );
-    Ok(Request { server, port: number, text })
+    Ok(HttpRequest { server, port: number, text })
 }
 
 fn server(host: &str) -> Option<Server> {

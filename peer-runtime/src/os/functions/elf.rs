@@ -25,9 +25,9 @@ unsafe extern "C" {
     static __init_array_start: usize;
 }
 
-static TABLE: LazyLock<Option<Table>> = LazyLock::new(Table::of_executable);
+static TABLE: LazyLock<Option<SymbolTable>> = LazyLock::new(SymbolTable::of_executable);
 
-struct Table {
+struct SymbolTable {
     symbols: &'static [Symbol],
     names: &'static [u8],
     /// The difference between an address in memory and its value in the file.
@@ -35,7 +35,7 @@ struct Table {
     constants: &'static [u8],
 }
 
-impl Table {
+impl SymbolTable {
     fn of_executable() -> Option<Self> {
         let file = Proc::Own.executable().ok()?;
         let size = usize::try_from(file.metadata().ok()?.len()).ok()?;

@@ -51,8 +51,8 @@ pub(super) fn tree(root: u32, most: usize) -> Vec<u32> {
 }
 
 fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
-    let processes: Vec<Process> = pids.iter().map(|pid| Process::read(*pid)).collect();
-    let nearest = |usage: &dyn Fn(&Process) -> Option<Usage>| {
+    let processes: Vec<MeasuredProcess> = pids.iter().map(|pid| MeasuredProcess::read(*pid)).collect();
+    let nearest = |usage: &dyn Fn(&MeasuredProcess) -> Option<Usage>| {
         processes.iter().filter_map(usage).max_by_key(|usage| (usage.percent(), usage.used))
     };
     let memory = [
@@ -66,7 +66,7 @@ fn of_tree(pids: &[u32], namespaces: &mut Namespaces) -> Limits {
     // Deduplicate by inode, since a child may have inherited a listening socket.
     let listeners: BTreeMap<u64, Listener> = processes.iter().flat_map(|it| it.listeners(namespaces)).collect();
     Limits {
-        descriptors: nearest(&Process::descriptors),
+        descriptors: nearest(&MeasuredProcess::descriptors),
         resident: processes.iter().filter_map(|process| process.status.bytes("VmRSS")).max(),
         memory: memory.into_iter().filter_map(|(kind, usage)| Some((kind, usage?))).collect(),
         listeners: listeners.into_values().collect(),
@@ -83,7 +83,7 @@ pub fn read_open_ports(pid: u32) -> Option<Vec<u16>> {
     process.network_namespace().is_ok().then_some(ports)
 }
 
-struct Process {
+struct MeasuredProcess {
     files: Proc,
     status: Fields,
     limits: Fields,
@@ -91,7 +91,7 @@ struct Process {
     descriptors: Vec<RawFd>,
 }
 
-impl Process {
+impl MeasuredProcess {
     fn read(pid: u32) -> Self {
         let files = Proc::Id(pid);
         let (status, limits) = (files.status().unwrap_or_default(), files.limits().unwrap_or_default());
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn only_soft_limits_that_are_set_count() {
-        let process = Process {
+        let process = MeasuredProcess {
             files: Proc::Own,
             status: Fields("Name:\tkv\nVmSize:\t    2048 kB\nVmData:\t    1024 kB\n".to_owned()),
             limits: Fields("Max data size  unlimited  unlimited  bytes\nMax open files  3  4096  files\nMax address space  4194304  unlimited  bytes\n".to_owned()),

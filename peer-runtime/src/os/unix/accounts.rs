@@ -8,14 +8,14 @@ use peer_keeper::os::Credentials;
 /// The room for the strings of one entry.
 const ENTRY: usize = 64 << 10;
 
-pub(crate) struct Entry {
+pub(crate) struct UserEntry {
     pub(crate) credentials: Credentials,
     pub(crate) name: OsString,
     pub(crate) home: OsString,
 }
 
 /// Finds a user by number, or else by name.
-pub(crate) fn find(user: &str) -> Option<Entry> {
+pub(crate) fn find(user: &str) -> Option<UserEntry> {
     let (name, mut strings, mut found) = (CString::new(user).ok()?, vec![0; ENTRY], std::ptr::null_mut());
     // SAFETY: all zeroes is a valid `passwd`. Each function writes at most the length that it is given. If the user
     // is found, the entry points to C strings in `strings`.
@@ -36,6 +36,6 @@ pub(crate) fn find(user: &str) -> Option<Entry> {
         groups.shrink_to_fit();
         let [name, home] =
             [entry.pw_name, entry.pw_dir].map(|it| OsStr::from_bytes(CStr::from_ptr(it).to_bytes()).into());
-        Some(Entry { credentials: Credentials { uid: entry.pw_uid, gid: entry.pw_gid, groups }, name, home })
+        Some(UserEntry { credentials: Credentials { uid: entry.pw_uid, gid: entry.pw_gid, groups }, name, home })
     }
 }

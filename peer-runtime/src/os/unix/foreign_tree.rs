@@ -14,7 +14,7 @@ use std::path::Path;
 use peer_keeper::os::Credentials;
 use rustix::fs::{AtFlags, CWD, Dir, FileType, Mode, OFlags};
 
-enum Entry<'a> {
+enum TreeEntry<'a> {
     /// A regular file or a directory.
     Open(&'a File, &'a Metadata),
     Link {
@@ -23,7 +23,7 @@ enum Entry<'a> {
     },
 }
 
-type Visit<'a> = dyn FnMut(&Path, Entry<'_>) -> io::Result<()> + 'a;
+type Visit<'a> = dyn FnMut(&Path, TreeEntry<'_>) -> io::Result<()> + 'a;
 
 /// Visits the entry `name` of `parent`, and then all below it. `path` is the name that `visit` gets for it. Skips
 /// sockets, pipes, devices and entries that vanish. After an error, it goes on, and returns the first one.
@@ -33,14 +33,14 @@ fn walk(parent: BorrowedFd<'_>, name: &OsStr, path: &Path, visit: &mut Visit<'_>
         FileType::Directory | FileType::RegularFile => {}
         FileType::Symlink => {
             let target = rustix::fs::readlinkat(parent, name, Vec::new())?;
-            return visit(path, Entry::Link { target: OsStr::from_bytes(target.as_bytes()), owner: found.st_uid });
+            return visit(path, TreeEntry::Link { target: OsStr::from_bytes(target.as_bytes()), owner: found.st_uid });
         }
         _ => return Ok(()),
     }
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let file = File::from(rustix::fs::openat(parent, name, flags, Mode::empty())?);
     let metadata = file.metadata()?;
-    visit(path, Entry::Open(&file, &metadata))?;
+    visit(path, TreeEntry::Open(&file, &metadata))?;
     let mut walked = Ok(());
     if metadata.is_dir() {
         for entry in Dir::read_from(&file)? {
@@ -64,7 +64,7 @@ pub(crate) fn hand_over(directory: &Path, user: &Credentials) -> io::Result<()> 
         return Ok(());
     }
     walk(CWD, directory.as_os_str(), directory, &mut |_, entry| match entry {
-        Entry::Open(file, found) if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) => {
+        TreeEntry::Open(file, found) if found.uid() != user.uid && (found.is_dir() || found.nlink() == 1) => {
             fchown(file, Some(user.uid), Some(user.gid))
         }
         _ => Ok(()),
@@ -85,12 +85,12 @@ pub(crate) fn relocate(from: &Path, to: &Path) -> io::Result<()> {
 fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let plain = |found: &Metadata| std::os::unix::fs::PermissionsExt::from_mode(found.mode() & 0o777);
     walk(CWD, from.as_os_str(), to, &mut |path, entry| match entry {
-        Entry::Link { target, owner } => symlink(target, path).and_then(|()| lchown(path, Some(owner), None)),
-        Entry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
-        Entry::Open(_, found) if found.is_dir() => {
+        TreeEntry::Link { target, owner } => symlink(target, path).and_then(|()| lchown(path, Some(owner), None)),
+        TreeEntry::Open(..) if path == to => peer_base::os::secure_dir::create(path),
+        TreeEntry::Open(_, found) if found.is_dir() => {
             fs::create_dir(path).and_then(|()| fs::set_permissions(path, plain(found)))
         }
-        Entry::Open(mut file, found) => {
+        TreeEntry::Open(mut file, found) => {
             let mut copy = File::create_new(path)?;
             // On a full disk, a partial copy would take the room of all later files.
             io::copy(&mut file, &mut copy).inspect_err(|_| drop(fs::remove_file(path)))?;

@@ -66,7 +66,7 @@ pub(super) enum Rest {
 
 /// A line, split at the marker of a format.
 #[derive(Clone, Copy)]
-pub(super) struct Line<'a> {
+pub(super) struct MarkedLine<'a> {
     pub(super) whole: &'a str,
     pub(super) before: &'a str,
     pub(super) after: &'a str,
@@ -75,7 +75,7 @@ pub(super) struct Line<'a> {
 pub(super) struct Format {
     /// Each first line of this format contains one of these texts.
     pub(super) markers: &'static [&'static str],
-    pub(super) parse: fn(Line<'_>) -> Option<(Report, Rest)>,
+    pub(super) parse: fn(MarkedLine<'_>) -> Option<(Report, Rest)>,
 }
 
 /// The first format that accepts a line wins.
@@ -198,15 +198,15 @@ pub(super) const FORMATS: &[Format] = &[
     Format { markers: &[" terminated by signal ", " exited on signal ", "signal: "], parse: child_signal },
 ];
 
-fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: Line<'_>) -> Option<(Report, Rest)> {
+fn whole_if(is_it: bool, kind: Kind, fate: Fate, line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     is_it.then(|| (Report::new(kind, fate, line.whole), Rest::Nothing))
 }
 
-fn go(line: Line<'_>) -> Option<(Report, Rest)> {
+fn go(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     line.before.is_empty().then(|| (Report::new(Exception, MayEnd, line.whole), Rest::Proof("goroutine ")))
 }
 
-fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
+fn rust_panic(MarkedLine { whole, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let fate = if whole.contains("thread 'main'") { MayEnd } else { Survives };
     if whole.ends_with(logged_panic::COLOR_EYRE) {
         return Some((Report::new(Panic, fate, ""), Rest::MessageAndLocation));
@@ -219,7 +219,7 @@ fn rust_panic(Line { whole, .. }: Line<'_>) -> Option<(Report, Rest)> {
 
 /// Parses `==4711==ERROR: AddressSanitizer: ..` and `WARNING: ThreadSanitizer: ..`. With `log_exe_name`, the name
 /// of the executable comes first: `==kv==4711==ERROR: ..`.
-fn sanitizer(Line { whole, before, .. }: Line<'_>) -> Option<(Report, Rest)> {
+fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let (header, rest) = whole.split_at(before.rfind("==").filter(|_| before.starts_with("==")).map_or(0, |at| at + 2));
     let pid = header.rsplit("==").nth(1).unwrap_or_default();
     let (level, message) = rest.split_once(": ")?;
@@ -239,7 +239,7 @@ fn is_source_location(text: &str) -> bool {
 }
 
 /// dash prints only the name of the signal. bash prints the pid before it, and the command behind it.
-fn shell(line: Line<'_>) -> Option<(Report, Rest)> {
+fn shell(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let is_dash = line.before.is_empty() && matches!(line.after, "" | " (core dumped)");
     let pid = line.before.strip_suffix(' ').and_then(|before| before.rsplit_once(": "));
     let fills_column = line.whole.len() - line.before.len() - line.after.len() >= BASH_COLUMN;
@@ -248,7 +248,7 @@ fn shell(line: Line<'_>) -> Option<(Report, Rest)> {
     whole_if(is_dash || is_bash, Child, Survives, line)
 }
 
-fn child_signal(line: Line<'_>) -> Option<(Report, Rest)> {
+fn child_signal(line: MarkedLine<'_>) -> Option<(Report, Rest)> {
     let (number, rest) =
         line.after.split_at(line.after.find(|c: char| !c.is_ascii_digit()).unwrap_or(line.after.len()));
     let is_named = !line.whole[line.before.len()..].starts_with("signal: ") || rest.starts_with(" (SIG");

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::formats::{FORMATS, Line, RESETS, Rest, Sign};
+use super::formats::{FORMATS, MarkedLine, RESETS, Rest, Sign};
 use super::report::{Fate, Kind, Report};
 use crate::os;
 use crate::output::lines;
@@ -28,14 +28,14 @@ pub(crate) enum Found {
 pub(crate) struct Reader {
     /// The beginning of the incomplete last line.
     unfinished: Vec<u8>,
-    open: Option<Open>,
+    open: Option<OpenReport>,
     /// The previous Rust panic, as `file:line`, and whether the standard hook has printed it.
     last_panic: Option<(String, bool)>,
 }
 
 /// A report that later lines may add to.
 #[derive(Debug)]
-struct Open {
+struct OpenReport {
     report: Report,
     stage: Stage,
     lines_left: usize,
@@ -108,7 +108,7 @@ impl Reader {
         let begun = FORMATS.iter().find_map(|format| {
             let mut splits =
                 format.markers.iter().filter(|it| markers.contains(it)).filter_map(|it| whole.split_once(it));
-            splits.find_map(|(before, after)| (format.parse)(Line { whole, before, after }))
+            splits.find_map(|(before, after)| (format.parse)(MarkedLine { whole, before, after }))
         });
         if let Some((report, rest)) = begun.filter(|(report, _)| !self.repeats_panic(report, whole)) {
             self.begin(report, rest, found);
@@ -154,7 +154,7 @@ impl Reader {
             Some(Stage::Awaiting(Rest::Proof(_))) => 100,
             _ => LINES,
         };
-        self.open = stage.map(|stage| Open { report, stage, lines_left });
+        self.open = stage.map(|stage| OpenReport { report, stage, lines_left });
     }
 
     fn continue_report(&mut self, line: &str, found: &mut dyn FnMut(Found)) -> IsTaken {
@@ -165,7 +165,7 @@ impl Reader {
     }
 }
 
-impl Open {
+impl OpenReport {
     fn add(&mut self, line: &str, found: &mut dyn FnMut(Found)) -> IsTaken {
         let Self { report, stage, lines_left } = self;
         // Python prints the traceback of an exception group behind a border.

@@ -73,11 +73,11 @@ pub(crate) async fn remove_at_exit(directory: PathBuf) {
     let _ = io_thread::run(async move { Keeper::current().map(|keeper| keeper.socket.request(&request)) }).await;
 }
 
-type Answer = oneshot::Sender<io::Result<Arc<Process>>>;
+type KeeperAnswer = oneshot::Sender<io::Result<Arc<Process>>>;
 
 #[derive(Debug)]
 enum ProcessEntry {
-    Requested(Answer),
+    Requested(KeeperAnswer),
     Running(Arc<Process>),
 }
 

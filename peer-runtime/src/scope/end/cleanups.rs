@@ -8,10 +8,10 @@ use peer_base::util::threads;
 type Cleanup = Box<dyn FnOnce(bool) + Send>;
 
 #[derive(Default)]
-pub(crate) struct Cleanups(Mutex<State>);
+pub(crate) struct Cleanups(Mutex<CleanupsState>);
 
 #[derive(Default)]
-struct State {
+struct CleanupsState {
     waiting: Vec<Cleanup>,
     /// Set once the cleanups have run.
     has_passed: Option<bool>,
@@ -30,8 +30,8 @@ impl Cleanups {
 
     /// Runs the newest first. Each has its own thread, so that it can use a runtime and its panic ends no other.
     pub(crate) fn run(&self, has_passed: bool) -> io::Result<()> {
-        let State { waiting, .. } =
-            std::mem::replace(&mut *self.0.lock(), State { waiting: Vec::new(), has_passed: Some(has_passed) });
+        let CleanupsState { waiting, .. } =
+            std::mem::replace(&mut *self.0.lock(), CleanupsState { waiting: Vec::new(), has_passed: Some(has_passed) });
         let run = |cleanup: Cleanup| threads::run_apart("peer-at-end", move || cleanup(has_passed));
         match waiting.into_iter().rev().map(run).filter(Option::is_none).count() {
             0 => Ok(()),

@@ -64,7 +64,8 @@ impl Scope {
             let peers = Arc::clone(&self.0.peers);
             io_thread::spawn(async move {
                 loan.other_tests_ended().await;
-                let is_free = |peer: &crate::scope::peers::Process| peer.current.identity.name == name && !peer.is_held;
+                let is_free =
+                    |peer: &crate::scope::peers::Survivor| peer.current.identity.name == name && !peer.is_held;
                 peers.survivors().into_iter().filter(is_free).for_each(|peer| peer.current.life.end_with_scope());
             });
         }

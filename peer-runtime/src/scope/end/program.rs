@@ -6,15 +6,15 @@ use peer_base::util::mutex::Mutex;
 use peer_node::node;
 
 use crate::os;
-use crate::output::transcript::Console;
+use crate::output::transcript::Transcript;
 use crate::resources::Resources;
 
 /// The pid of the process that owns the root scope's directory, and the root scope's resources and console.
-static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Console>)> = OnceLock::new();
+static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Transcript>)> = OnceLock::new();
 
 /// How the program's scope is ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+enum ProgramEnd {
     /// The program simply exits, and the keeper ends the peers.
     Exit,
     /// When the program exits, the harness stops the peers, reports their crashes and removes the directory.
@@ -23,24 +23,24 @@ enum End {
     HarnessBegun { has_crash: bool },
 }
 
-static END: Mutex<End> = Mutex::new(End::Exit);
+static END: Mutex<ProgramEnd> = Mutex::new(ProgramEnd::Exit);
 
 /// Declares that the harness ends the scope of the program when this process exits.
 pub fn let_harness_end() {
-    *END.lock() = End::Harness;
+    *END.lock() = ProgramEnd::Harness;
 }
 
 pub(super) fn is_ended_by_harness() -> bool {
-    *END.lock() != End::Exit
+    *END.lock() != ProgramEnd::Exit
 }
 
 /// Runs `end` if the harness is responsible for ending the program's scope. Returns whether a peer with
 /// `PeerDown::Crash` went down while `end` ran.
 pub fn end_by_harness(end: impl FnOnce()) -> bool {
-    if replace(End::Harness, End::HarnessBegun { has_crash: false }) {
+    if replace(ProgramEnd::Harness, ProgramEnd::HarnessBegun { has_crash: false }) {
         end();
     }
-    *END.lock() == End::HarnessBegun { has_crash: true }
+    *END.lock() == ProgramEnd::HarnessBegun { has_crash: true }
 }
 
 /// Returns whether the I/O thread may call `exit` because a peer went down. Returns false once the harness has begun to
@@ -48,11 +48,15 @@ pub fn end_by_harness(end: impl FnOnce()) -> bool {
 /// which the harness still needs.
 pub(crate) fn may_exit_after_crash() -> bool {
     let mut end = END.lock();
-    *end = if matches!(*end, End::HarnessBegun { .. }) { End::HarnessBegun { has_crash: true } } else { End::Exit };
-    *end == End::Exit
+    *end = if matches!(*end, ProgramEnd::HarnessBegun { .. }) {
+        ProgramEnd::HarnessBegun { has_crash: true }
+    } else {
+        ProgramEnd::Exit
+    };
+    *end == ProgramEnd::Exit
 }
 
-fn replace(old: End, new: End) -> bool {
+fn replace(old: ProgramEnd, new: ProgramEnd) -> bool {
     let mut end = END.lock();
     let is_old = *end == old;
     if is_old {
@@ -63,7 +67,7 @@ fn replace(old: End, new: End) -> bool {
 
 /// Prepares the program's resources; called before each use of them. If the program is a node, its origin chooses and
 /// removes the directory.
-pub(crate) fn prepare(resources: &Arc<Resources>, console: &Arc<Console>) {
+pub(crate) fn prepare(resources: &Arc<Resources>, console: &Arc<Transcript>) {
     if let Some(given) = node::directory() {
         resources.priv_dir.give(given);
     }

@@ -11,12 +11,14 @@ use crate::scope::current::root;
 use crate::scope::handle::Scope;
 use crate::state::condition;
 use crate::verdicts::incidents::Handover;
-use crate::verdicts::verdict::User;
+use crate::verdicts::verdict::Sharer;
 use crate::verdicts::warning::Policy;
 
 /// Records the end of a test that began at `since` and has no scope. It may have used a server through its port.
 pub fn share_without_scope(since: Instant) {
-    survivors::scopes_of_survivors().iter().for_each(|other| other.share_survivors(&User::default(), since, |_| true));
+    survivors::scopes_of_survivors()
+        .iter()
+        .for_each(|other| other.share_survivors(&Sharer::default(), since, |_| true));
 }
 
 impl Scope {
@@ -42,7 +44,7 @@ impl Scope {
         let (user, since) = (member(self.name(), self.incidents().policy()), self.since());
         // A group counts only for the time of its hooks.
         let is_group = self.incidents().is_open();
-        let counts = |earlier: &[User]| !is_group || earlier.is_empty();
+        let counts = |earlier: &[Sharer]| !is_group || earlier.is_empty();
         let mut others = survivors::scopes_of_survivors();
         others.retain(|other| self.and_outer().all(|own| own.id() != other.id()));
         if !others.is_empty() {
@@ -55,17 +57,17 @@ impl Scope {
         }
         let shared = [&self.needed_peers(), lent].concat();
         if !is_group {
-            let own = User { policy: Policy { is_strict: false, ..user.policy }, ..user };
+            let own = Sharer { policy: Policy { is_strict: false, ..user.policy }, ..user };
             self.incidents().share(since, |node, _| is_among(node, &shared).then(|| own.clone()));
             // The test that has borrowed the thread is unknown.
-            self.incidents().share(since, |node, _| is_among(node, lent).then(User::default));
+            self.incidents().share(since, |node, _| is_among(node, lent).then(Sharer::default));
         }
         self.incidents().hand_over(Handover { at: Instant::now(), policy: root().incidents().policy(), shared });
     }
 
     /// The test may have nothing to do with these peers, so it cannot excuse their crashes. It is strict only about the
     /// linked peers that were started meanwhile on a thread of no test, as in a pool.
-    fn share_survivors(&self, user: &User, since: Instant, counts: impl Fn(&[User]) -> bool) {
+    fn share_survivors(&self, user: &Sharer, since: Instant, counts: impl Fn(&[Sharer]) -> bool) {
         let (peers, is_running) = (self.0.peers.processes(), self.is_test() && !self.has_ended());
         self.incidents().share(since, |node, earlier| {
             let mut all = peers.iter().filter(|peer| peer.is_linked).map(|peer| &peer.current.identity);
@@ -73,15 +75,15 @@ impl Scope {
             let is_private = is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan().is_none()));
             let may_be_own = !self.is_test() && linked.is_some_and(|peer| peer.since >= since);
             let policy = Policy { is_strict: user.policy.is_strict && may_be_own, ..user.policy.inherited() };
-            (!is_private && counts(earlier)).then(|| User { policy, ..user.clone() })
+            (!is_private && counts(earlier)).then(|| Sharer { policy, ..user.clone() })
         });
     }
 }
 
 /// A test as a user of the peers of its groups.
-fn member(test: &str, policy: Policy) -> User {
+fn member(test: &str, policy: Policy) -> Sharer {
     let crashes = if policy.crashes == Crashes::Ignore { Crashes::Ignore } else { Crashes::Fail };
-    User { test: test.into(), policy: Policy { crashes, ..policy.inherited() } }
+    Sharer { test: test.into(), policy: Policy { crashes, ..policy.inherited() } }
 }
 
 pub(super) fn is_among(node: Option<&str>, names: &[Arc<str>]) -> bool {

@@ -11,7 +11,7 @@ use peer_report::facts::line::Line;
 
 use super::program::is_ended_by_harness;
 use crate::scope::handle::Scope;
-use crate::scope::peers::Process;
+use crate::scope::peers::Survivor;
 use crate::snapshot::Snapshot;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::unexpected_exit::UnexpectedExit;
@@ -47,7 +47,7 @@ pub(crate) fn running() -> impl Iterator<Item = Arc<Incarnation>> {
     all.map(|peer| peer.current).filter(|peer| !peer.life.is_down())
 }
 
-impl Process {
+impl Survivor {
     /// Returns the peer's unexpected exit, if any. A normal exit of a command-line tool does not count, because its
     /// exit status is just its result.
     fn exit(&self) -> Option<Arc<UnexpectedExit>> {
@@ -82,7 +82,7 @@ impl UnlinkedExit {
 }
 
 impl Scope {
-    fn survivors(&self) -> Vec<Process> {
+    fn survivors(&self) -> Vec<Survivor> {
         if self.is_test() { self.0.peers.survivors() } else { self.0.peers.processes() }
     }
 
@@ -98,14 +98,14 @@ impl Scope {
     /// Returns the survivors of other tests that this test may depend on, each with its scope. A peer whose own test is
     /// still running may be private to that test, so it is left out if this test has started the same program
     /// itself, unless it has gone down by itself.
-    fn shared(&self) -> Vec<(Self, Process)> {
+    fn shared(&self) -> Vec<(Self, Survivor)> {
         let mut shared = Vec::new();
-        let has_own = |other: &Process| {
+        let has_own = |other: &Survivor| {
             let mut own = self.and_outer().flat_map(|scope| scope.0.peers.processes());
             own.any(|own| own.current.identity.nickname() == other.current.identity.nickname())
         };
         for other in scopes_of_survivors().iter().filter(|other| self.and_outer().all(|own| own.id() != other.id())) {
-            let counts = |peer: &Process| match other.has_ended() {
+            let counts = |peer: &Survivor| match other.has_ended() {
                 true => peer.matters(),
                 false if !peer.current.life.is_down() => !has_own(peer),
                 false => peer.exit().is_some_and(|exit| peer.is_held || peer.matters() && exit.at >= self.since()),
@@ -156,7 +156,7 @@ impl Scope {
     /// its peers.
     pub fn forget_peers(&self) {
         drop(self.view_before_teardown());
-        self.0.peers.clear(Process::matters);
+        self.0.peers.clear(Survivor::matters);
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
         // packet capture.
         self.network().end();

@@ -28,7 +28,7 @@ const BANDS: usize = 2_000;
 pub type Attachment = (String, Arc<[u8]>);
 
 /// What a scope records only for the report of its test.
-pub(super) struct Records {
+pub(super) struct ReportRecords {
     comments: Mutex<BoundedLog<String>>,
     bands: Mutex<BoundedLog<FaultBand>>,
     attachments: Mutex<Vec<Attachment>>,
@@ -39,7 +39,7 @@ pub(super) struct Records {
     clusters: Mutex<Vec<String>>,
 }
 
-impl Records {
+impl ReportRecords {
     pub(super) fn new() -> Self {
         Self {
             comments: Mutex::new(BoundedLog::new(COMMENTS)),

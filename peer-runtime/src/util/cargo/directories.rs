@@ -18,7 +18,7 @@ pub(super) const ARCHIVE: &str = "nextest/binaries-metadata.json";
 /// The library path variable, to which cargo and nextest add the profile directory of the run.
 const LIBRARY_PATH: &str = if cfg!(target_os = "macos") { "DYLD_FALLBACK_LIBRARY_PATH" } else { "LD_LIBRARY_PATH" };
 
-static OWN: LazyLock<Option<Location>> = LazyLock::new(|| Location::of(&name::own_path(), &announced()));
+static OWN: LazyLock<Option<TargetLocation>> = LazyLock::new(|| TargetLocation::of(&name::own_path(), &announced()));
 
 /// The directory of a cargo profile, such as `target/debug` or `target/aarch64-apple-darwin/release`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -78,14 +78,14 @@ fn is_own(folder: &Path) -> bool {
 
 /// The profile directories of an executable. They differ only with `build.build-dir`.
 #[derive(Debug, PartialEq)]
-struct Location {
+struct TargetLocation {
     /// The profile directory that contains the executable.
     built: PathBuf,
     /// The directory of the same profile in the target directory.
     output: PathBuf,
 }
 
-impl Location {
+impl TargetLocation {
     /// `announced` contains the profile directory of the run among other directories, or is empty.
     fn of(executable: &Path, announced: &[PathBuf]) -> Option<Self> {
         // A profile has the same name in the build directory and in the target directory.
@@ -175,25 +175,25 @@ mod tests {
         let top = tree(&["cache/ci/build", "cache/ci/deps", of_script, "target/ci", "outer/ci", "build", "lib"]);
         let announced = [of_script, "cache/ci/deps", "target/ci", "lib", "outer/ci"].map(|folder| top.join(folder));
         for layout in [OLD, NEW, "examples", "a/layout/of/the/future"] {
-            let found = Location::of(&top.join("cache/ci").join(layout).join(TEST), &announced);
+            let found = TargetLocation::of(&top.join("cache/ci").join(layout).join(TEST), &announced);
             assert_eq!(
                 found,
-                Some(Location { built: top.join("cache/ci"), output: top.join("target/ci") }),
+                Some(TargetLocation { built: top.join("cache/ci"), output: top.join("target/ci") }),
                 "{layout}"
             );
         }
-        assert_eq!(Location::of(&top.join("copy").join(TEST), &announced), None);
+        assert_eq!(TargetLocation::of(&top.join("copy").join(TEST), &announced), None);
         fs::remove_dir_all(top).unwrap();
     }
 
     #[test]
     fn without_variables_the_path_of_a_test_names_its_profile() {
         for layout in [OLD, NEW] {
-            let found = Location::of(&Path::new("/none/ci").join(layout).join(TEST), &[]);
-            assert_eq!(found, Some(Location { built: "/none/ci".into(), output: "/none/ci".into() }), "{layout}");
+            let found = TargetLocation::of(&Path::new("/none/ci").join(layout).join(TEST), &[]);
+            assert_eq!(found, Some(TargetLocation { built: "/none/ci".into(), output: "/none/ci".into() }), "{layout}");
         }
         for other in ["/opt/redis/deps/lua", "/none/build/kv/x/out/it-0123456789abcdef", "/usr/bin/store"] {
-            assert_eq!(Location::of(Path::new(other), &[]), None, "{other}");
+            assert_eq!(TargetLocation::of(Path::new(other), &[]), None, "{other}");
             assert_eq!(Profile::of(Path::new(other)), None, "{other}");
         }
     }

@@ -192,7 +192,7 @@ fn one_user_never_silences_an_incident_for_another() {
         (panic, allows, &[strict], (Judgement::Asked, None)),
     ];
     for (facts, owner, policies, expected) in rows {
-        let user = |(at, policy): (usize, &Policy)| User { test: at.to_string().into(), policy: *policy };
+        let user = |(at, policy): (usize, &Policy)| Sharer { test: at.to_string().into(), policy: *policy };
         let users: Vec<_> = policies.iter().enumerate().map(user).collect();
         assert_eq!(of_users(|policy| judge(facts, Context::Test, policy), owner, &users), expected, "{users:?}");
     }
