@@ -3,9 +3,9 @@
 //!
 //! It uses only `os`, and starts nothing.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -19,11 +19,11 @@ mod endpoint;
 mod erlang;
 mod host;
 pub(crate) mod kind;
-pub mod loan;
 pub mod look;
 mod notice;
 pub(crate) mod peer_ip;
 mod ready;
+pub mod resolved;
 mod user;
 mod values;
 mod verify;
@@ -91,43 +91,30 @@ pub struct StartOptions {
     /// outside the network of its scope.
     #[doc(hidden)]
     pub network: Option<Option<Endpoint>>,
-    #[doc(hidden)]
-    pub exec: Option<Exec>,
+    pub(crate) exec: Option<Exec>,
     #[doc(hidden)]
     pub release: Option<String>,
-    #[doc(hidden)]
-    pub program: Option<Exec>,
+    pub(crate) program: Option<Exec>,
     pub(crate) erlang: Option<Erlang>,
-    #[doc(hidden)]
-    pub ready: Option<Ready>,
+    pub(crate) ready: Option<Ready>,
     pub(crate) connection: Connection,
-    #[doc(hidden)]
-    pub args: Vec<OsString>,
-    #[doc(hidden)]
-    pub env: Vec<(OsString, EnvValue)>,
+    pub(crate) args: Vec<OsString>,
+    pub(crate) env: Vec<(OsString, EnvValue)>,
     /// Whether the peer inherits no environment variables. Only the conversion from a `Command` sets this.
     pub(crate) clears_env: bool,
     /// A setting that peers do not support, found in the `Command` from which these options were converted. Such a
     /// setting makes the start fail.
     pub(crate) unsupported: Option<command::Unsupported>,
-    #[doc(hidden)]
-    pub current_dir: Option<PathBuf>,
+    pub(crate) current_dir: Option<PathBuf>,
     pub(crate) own_dir: bool,
     pub(crate) own_tmp: bool,
-    /// The directory that the start has made for `own_tmp`.
-    pub(crate) tmp_dir: Option<PathBuf>,
     pub(crate) user: Option<user::User>,
-    /// What the start has found out about `user`. `None` for the user of this process.
-    pub(crate) account: Option<user::Account>,
     pub(crate) clock: bool,
     pub(crate) clock_at: Option<std::time::SystemTime>,
     pub(crate) disk: bool,
-    #[doc(hidden)]
-    pub fillable: bool,
-    #[doc(hidden)]
-    pub incremental_syncs: bool,
-    #[doc(hidden)]
-    pub files: Vec<PathBuf>,
+    pub(crate) fillable: bool,
+    pub(crate) incremental_syncs: bool,
+    pub(crate) files: Vec<PathBuf>,
     pub(crate) wait_boot: WaitBoot,
     pub(crate) shutdown: Shutdown,
     /// Whether the user has chosen `shutdown`, even if it has the default value.
@@ -140,15 +127,6 @@ pub struct StartOptions {
     /// The names of the boolean options that were explicitly set to `false`. A restart needs this list to tell `false`
     /// from an omitted option, which keeps its previous value.
     pub(crate) turned_off: Vec<&'static str>,
-    /// A serial number that is unique among the peers of this process. It is assigned at the start and kept across
-    /// restarts.
-    pub(crate) serial: u64,
-    /// Set if the thread that starts the peer may be working for another test.
-    pub(crate) loan: Option<loan::Loan>,
-    /// The name that the test's source code uses for the peer. Only the harness sets this field. Starting the peer
-    /// takes the label out of the options.
-    #[doc(hidden)]
-    pub label: Option<Arc<str>>,
 }
 
 impl StartOptions {
@@ -658,21 +636,6 @@ impl StartOptions {
         self
     }
 
-    /// The ordered list of changes that turn the origin's environment into the peer's environment.
-    pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
-        let inherited = self.clears_env.then(std::env::vars_os).into_iter().flatten();
-        let cleared = inherited.map(|(name, _)| (name, EnvValue::Remove));
-        let of_user = self.account.iter().filter(|_| !self.clears_env).flat_map(|account| &account.variables);
-        let of_user = of_user.map(|(name, value)| (name.into(), EnvValue::Set(value.clone())));
-        let tmp = self.tmp_dir.iter().map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
-        cleared.chain(of_user).chain(self.env.iter().cloned()).chain(tmp).collect()
-    }
-
-    /// The ids of the peer, if they differ from those of this process.
-    pub(crate) fn credentials(&self) -> Option<&crate::os::Credentials> {
-        self.account.as_ref().map(|account| &account.credentials)
-    }
-
     /// Fails if these options were converted from a `Command` with a setting that peers do not support.
     fn verify_command(&self) -> Result<(), Error> {
         if let Some(command::Unsupported { what, hint }) = self.unsupported {
@@ -685,8 +648,7 @@ impl StartOptions {
         }
     }
 
-    #[doc(hidden)]
-    pub fn is_erlang(&self) -> bool {
+    pub(crate) fn is_erlang(&self) -> bool {
         self.erlang.is_some()
     }
 
@@ -842,6 +804,18 @@ pub(crate) fn date(time: std::time::SystemTime) -> String {
         Ok(since) if since.as_secs() < SECONDS => humantime::format_rfc3339_seconds(time).to_string(),
         _ => format!("{time:?}"),
     }
+}
+
+/// Whether the process may listen on a fixed address, or read a configuration file that names its directory.
+pub fn is_server(options: &StartOptions) -> bool {
+    options.ready.is_some() || options.exec.is_some() || options.is_erlang() || !options.ports.0.is_empty()
+}
+
+/// Whether an argument or a variable contains the path of `directory`.
+pub fn mentions(options: &StartOptions, directory: &Path) -> bool {
+    let has_it = |text: &OsStr| text.to_string_lossy().contains(&*directory.to_string_lossy());
+    options.program.iter().flat_map(|program| &program.args).chain(&options.args).any(|argument| has_it(argument))
+        || options.env.iter().any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
 }
 
 #[cfg(test)]

@@ -70,7 +70,7 @@ impl Readiness {
         request: &SpawnRequest,
     ) -> Result<Option<Arc<Self>>, Error> {
         let LaunchSpec { options, owner, .. } = launch_spec;
-        if options.program.is_none() && options.ready.is_none() {
+        if options.given.program.is_none() && options.given.ready.is_none() {
             return Ok(None);
         }
         let mut attempts = Attempts::new(options, host.map(|host| &**host), request.current_dir.clone())?;
@@ -95,7 +95,7 @@ impl Readiness {
         console: Option<OwnedFd>,
         tasks: &mut Vec<JoinHandle<()>>,
     ) -> io::Result<()> {
-        if context.peer.identity.options.input == Input::Fed {
+        if context.peer.identity.options.given.input == Input::Fed {
             context.peer.link.outbox.open(stdin)?;
         } else {
             context.peer.link.outbox.close();

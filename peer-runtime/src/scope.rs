@@ -49,7 +49,7 @@ pub use handle::SharedServers;
 pub use handle::{Attachment, Replayable, Scope};
 pub use nested::Nested;
 pub use nodes::test_options;
-pub use nodes::{Nodes, ct_peer, ct_peer_name, ct_peer_name_of};
+pub use nodes::{Nodes, ct_peer, ct_peer_labelled, ct_peer_name, ct_peer_name_of};
 pub(crate) use route::send_to_peer;
 pub use run::run;
 pub use test_output::{TestWriter, test_writer};

@@ -10,7 +10,6 @@ use peer_base::util::{sanitize, timeouts};
 use peer_report::facts::description::Description;
 
 use crate::link::pending_calls::CallInFlight;
-use crate::options::StartOptions;
 use crate::output::last_words::explained;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
@@ -148,7 +147,7 @@ pub(crate) fn describe(peer: &Incarnation, state: &PeerState, more: &str) -> Des
         barriers: Vec::new(),
         command_line: command_line(peer),
         // Omit the option `name`, because the field `node` already contains the name.
-        options: sanitize::without_cookies(&StartOptions { name: None, ..(*peer.identity.given).clone() }.to_string()),
+        options: sanitize::without_cookies(&peer.identity.options.written().to_string()),
         network: address::loopback_hint(peer),
         output: peer.console.tail().lines(LINES),
         activities: Vec::new(),

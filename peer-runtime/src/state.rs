@@ -18,6 +18,7 @@ pub(crate) mod identity;
 pub mod incarnation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod life;
+pub mod loan;
 pub(crate) mod machine;
 pub(crate) mod nickname;
 pub(crate) mod own_files;

@@ -1,7 +1,5 @@
 //! Creates the disk that a peer's options ask for, and starts processes on it.
 
-mod reporter;
-
 use std::any::Any;
 use std::io;
 use std::path::PathBuf;
@@ -12,20 +10,21 @@ use peer_base::diag::node_id::NodeId;
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::disk::loss::PowerLoss;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::faults::device::{Answer, Change, Device};
-use peer_runtime::options::StartOptions;
+use peer_runtime::faults::device::{Answer, Change, Device, DiskOptions};
 use peer_runtime::verdicts::owner::Owner;
 use peer_seccomp::Service;
+
+mod reporter;
 
 use self::reporter::Reporter;
 
 struct Simulated(peer_disk::Device);
 
-pub(crate) fn create(peer: &NodeId, options: &StartOptions, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
+pub(crate) fn create(peer: &NodeId, options: &DiskOptions, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
     if !peer_base::os::IS_LINUX_BACKEND {
         return Err(Error::option("disk", true, "it needs Linux with the GNU C library"));
     }
-    let (directory, mut reporter) = (options.current_dir.clone().unwrap_or_default(), Reporter::new(peer, owner));
+    let (directory, mut reporter) = (options.directory.clone(), Reporter::new(peer, owner));
     let observer = Box::new(move |event| reporter.report(event));
     let device = peer_disk::Device::new(&directory, options.fillable, options.incremental_syncs, observer);
     Ok(Arc::new(Simulated(device.map_err(not_started)?)))

@@ -11,10 +11,10 @@ use peer_harness::run::nemesis::{PEER_TRIALS, Trials};
 use peer_keeper::os::Interception;
 use peer_node::diag::error::Error;
 use peer_runtime::faults::clock::ClockDevice;
-use peer_runtime::faults::device::{Answer, Device};
+use peer_runtime::faults::device::{Answer, Device, DiskOptions};
 use peer_runtime::faults::session::{OnLost, Session};
 use peer_runtime::faults::table::{Attached, Faults, PEER_FAULTS};
-use peer_runtime::options::{Endpoint, StartOptions};
+use peer_runtime::options::Endpoint;
 use peer_runtime::process::client::SpawnRequest;
 use peer_runtime::verdicts::owner::Owner;
 use tokio::net::TcpStream;
@@ -50,7 +50,7 @@ impl Faults for Linked {
     fn create_disk(
         &self,
         peer: &NodeId,
-        options: &StartOptions,
+        options: &DiskOptions,
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error> {
         disk::create(peer, options, owner)

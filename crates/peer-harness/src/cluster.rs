@@ -55,9 +55,9 @@ fn plan(
     let name = scope.name_cluster();
     let boot = |member: &Member| {
         let label = format!("{name}[{}]", member.rank());
-        let mut options = member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
-        options.label = options.name.is_none().then(|| label.into());
-        Ok(Boot::Pending(scope::ct_peer(&name, options)))
+        let options = member.complete(options(member).map_err(|failure| without_options(&label, &failure))?);
+        let label = options.name.is_none().then_some(label);
+        Ok(Boot::Pending(scope::ct_peer_labelled(&name, options, label)))
     };
     Member::plan(count, ports, &scope)?.iter().map(boot).collect()
 }

@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use peer_base::util::mutex::Mutex;
-use peer_runtime::options::loan::Lifetime;
 use peer_runtime::scope::Scope;
+use peer_runtime::state::loan::Lifetime;
 use tokio::sync::watch;
 
 /// Each test with its scope. A thread of libtest has none.

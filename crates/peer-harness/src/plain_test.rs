@@ -27,9 +27,9 @@ use peer_base::diag::location::Location;
 use peer_node::diag::failure::{self, Failure};
 use peer_node::diag::panic::{self, PanicOutput, Record};
 use peer_report::problem::{PanicProblem, Problem};
-use peer_runtime::options::loan::Loan;
 use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, Threads};
+use peer_runtime::state::loan::Loan;
 
 use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};

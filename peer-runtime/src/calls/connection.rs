@@ -282,7 +282,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
         ToOrigin::Refused { seq, refusal, text } => answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned())),
         ToOrigin::Message { to, .. } if to.name() == InnerCrash::MAILBOX => {
             let (all, own) = (codec::from_postcard(payload).map_err(Reason::Protocol)?, &peer.identity);
-            peer.incidents().set_inner(&own.name, own.since, own.options.crashes, all);
+            peer.incidents().set_inner(&own.name, own.since, own.options.given.crashes, all);
             peer.event(PeerEvent::VerdictMayChange);
         }
         ToOrigin::Message { to, type_name, encoding } => {

@@ -149,7 +149,7 @@ fn check_node(peer: &Incarnation, operation: impl FnOnce() -> String) -> Result<
 }
 
 fn check_fed(peer: &Incarnation) -> Result<(), Error> {
-    if peer.identity.options.input == Input::Fed {
+    if peer.identity.options.given.input == Input::Fed {
         return Ok(());
     }
     let error = peer.error(ErrorKind::BadOption, "input", "the peer was started with an empty standard input");

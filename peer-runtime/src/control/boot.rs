@@ -34,6 +34,7 @@ use crate::link::first_edition;
 use crate::link::state::Link;
 use crate::link::tcp::Listener;
 use crate::options::kind::PeerKind;
+use crate::options::resolved::Resolved;
 use crate::options::{Connection, Exec, StartOptions, WaitBoot};
 use crate::process::client::{self, SpawnRequest};
 use crate::process::launch;
@@ -41,7 +42,7 @@ use crate::process::spawn_problem::SpawnProblem;
 use crate::readiness::{Readiness, port_holders};
 use crate::state::boot_failure::BootFailure;
 use crate::state::console::Console;
-use crate::state::handle::{Adopter, Handle, LaunchSpec};
+use crate::state::handle::{Adopter, Handle, LaunchSpec, Membership};
 use crate::state::identity::Identity;
 use crate::state::incarnation::Incarnation;
 use crate::state::life::Life;
@@ -109,16 +110,16 @@ impl Drop for Unfinished {
     }
 }
 
-pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, linked: bool) -> Start {
+pub(crate) fn start(given: StartOptions, owner: Arc<dyn Adopter>, membership: Membership) -> Start {
     let mut options = given.clone();
     // Assign the endpoint before the future is polled, so that peers get their endpoints in the order of the `start`
     // calls.
-    if let Err(error) = owner.place(&mut options) {
+    if let Err(error) = owner.place(&mut options, membership.label.as_ref()) {
         return Start::failed(error);
     }
     Start(Box::pin(async move {
         // This must not run on the I/O thread, because `post_process_args` is user code.
-        let launch_spec = resolve::first(given, options, owner, linked).await?;
+        let launch_spec = resolve::first(given, options, owner, membership).await?;
         let (early, spawned) = oneshot::channel();
         let starting = launch_spec.owner.starting();
         io_thread::spawn(async move {
@@ -186,8 +187,8 @@ pub(crate) async fn begin(
         }
     };
     let host = connected.map_err(|failure| host_failed(failure).on(&*node))?;
-    let node = match host.as_ref().filter(|_| options.host.is_none()).map(|host| host.host_name()) {
-        Some(full) if options.longnames == Some(true) => format!("{name}@{full}"),
+    let node = match host.as_ref().filter(|_| options.given.host.is_none()).map(|host| host.host_name()) {
+        Some(full) if options.given.longnames == Some(true) => format!("{name}@{full}"),
         Some(full) => format!("{name}@{}", full.split('.').next().unwrap_or(full)),
         None => node,
     };
@@ -235,7 +236,7 @@ pub(crate) async fn begin(
             label: id.label.clone(),
             kind: *kind,
             options: Arc::clone(options),
-            given: Arc::clone(&launch_spec.given),
+            loan: launch_spec.loan.clone(),
             command_line,
             directory: spec.directory.clone(),
             since,
@@ -254,7 +255,7 @@ pub(crate) async fn begin(
             launch_spec.owner.clone(),
             since,
             Arc::clone(&launch_spec.journal),
-            Announcements::new(Arc::clone(&id.name), spawned.process.pid, options.crashes),
+            Announcements::new(Arc::clone(&id.name), spawned.process.pid, options.given.crashes),
         ),
         pause: Default::default(),
         is_sync_stalled: disk.as_ref().map(|disk| disk.stall_flag()),
@@ -282,7 +283,7 @@ pub(crate) async fn begin(
     if let Some(outdated) = cargo::outdated(&peer.identity.command_line).filter(|_| !is_restart) {
         peer.incidents().raise(Doubt::Outdated(outdated));
     }
-    let (waiter, result) = match &options.wait_boot {
+    let (waiter, result) = match &options.given.wait_boot {
         WaitBoot::For(timeout) => {
             let (sender, receiver) = oneshot::channel();
             (Some(BootWaiter::Start { sender, timeout: *timeout }), Some(receiver))
@@ -356,10 +357,10 @@ async fn spawn(
 }
 
 /// Returns the provisional full name of a peer, which is used until the peer reports its actual name.
-fn first_name(options: &StartOptions, name: &str) -> String {
-    let own = if options.longnames == Some(true) { name::full_host() } else { name::short_host() };
+fn first_name(options: &Resolved, name: &str) -> String {
+    let own = if options.given.longnames == Some(true) { name::full_host() } else { name::short_host() };
     let own = options.endpoint().map_or(own, |endpoint| endpoint.host_name());
-    let host = match (&options.host, &options.exec) {
+    let host = match (&options.given.host, &options.exec) {
         (Some(host), _) => host.clone(),
         // A peer that is started through a command prefix may run on any host.
         (None, _) if options.on.is_some() => "nohost".to_owned(),
@@ -375,23 +376,23 @@ fn specification(launch_spec: &LaunchSpec, listener: Option<&Listener>, director
         Some(listener) => Connect::Tcp { addresses: listener.addresses.clone(), heartbeat: listener.heartbeat },
         None => Connect::StandardIo,
     };
-    let keeps_terminal = !options.relays_console() && options.connection != Connection::StandardIo;
+    let keeps_terminal = !options.given.relays_console() && options.connection != Connection::StandardIo;
     let mut token = [0; 32];
     // `fill_bytes` needs one system call, whereas `random` would make one for each byte.
     UnwrapErr(SysRng).fill_bytes(&mut token);
     BootSpec {
         protocol: PROTOCOL,
         name: String::from(&**name),
-        host: options.host.clone(),
-        longnames: options.longnames == Some(true),
+        host: options.given.host.clone(),
+        longnames: options.given.longnames == Some(true),
         origin: name::own(),
         token,
         connect,
         build: os::build_id(),
         // `verify` has already checked that the limit fits into a `u32`.
-        frame_limit: u32::try_from(options.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
+        frame_limit: u32::try_from(options.given.frame_limit.unwrap_or(FRAME_LIMIT)).unwrap_or(u32::MAX),
         terminal: keeps_terminal.then(std::process::id),
-        input: options.input == crate::options::Input::Fed,
+        input: options.given.input == crate::options::Input::Fed,
         is_watched: peer_inspect::CAN_INSPECT
             && !keeps_terminal
             && options.on.is_none()

@@ -5,15 +5,16 @@ use std::fmt::Debug;
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use crate::hosts::location::HostLocation;
-use crate::options::{Exec, Host, Launcher, StartOptions, peer_ip};
-use crate::state::handle::LaunchSpec;
+use crate::options::resolved::Resolved;
+use crate::options::{Host, Launcher, StartOptions, peer_ip};
 
 /// Returns the options for a restart: `new`, plus the peer's original values of the options that persist across
 /// restarts.
-pub(crate) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOptions, Error> {
-    let (given, now) = (&*old.given, &*old.options);
-    inherit_program(&mut new, given);
+pub(crate) fn inherit(mut new: StartOptions, old: &Resolved) -> Result<StartOptions, Error> {
+    let given = old.written();
+    let now = &mut StartOptions { on: old.on.clone(), ..old.given.clone() };
+    now.imply();
+    inherit_program(&mut new, &given);
     same("name", new.name.as_ref(), now.name.as_ref())?;
     same("host", new.host.as_ref(), now.host.as_ref())?;
     same("longnames", new.longnames, now.longnames.or(Some(now.host.as_ref().is_some_and(|host| host.contains('.')))))?;
@@ -32,7 +33,6 @@ pub(crate) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
     same("user", new.user.as_ref(), now.user.as_ref())?;
     same("clock_at", new.clock_at, now.clock_at)?;
     same_switches(&new, now)?;
-    same_prefix(&new, now)?;
     let mut ports = given.ports.clone();
     for (name, port) in std::mem::take(&mut new.ports.0) {
         match ports.0.iter().find(|(known, _)| *known == name) {
@@ -44,38 +44,20 @@ pub(crate) fn inherit(mut new: StartOptions, old: &LaunchSpec) -> Result<StartOp
         true => same_address(&new, now)?,
         false => new.env.extend(given.env.iter().filter(|(name, _)| name == ip::VARIABLE).cloned()),
     }
-    let StartOptions {
-        name,
-        host,
-        longnames,
-        network,
-        on,
-        current_dir,
-        own_dir,
-        own_tmp,
-        user,
-        clock,
-        clock_at,
-        disk,
-        fillable,
-        incremental_syncs,
-        ..
-    } = given.clone();
     Ok(StartOptions {
-        name,
-        host,
-        longnames,
-        network,
-        on,
-        current_dir,
-        own_dir,
-        own_tmp,
-        user,
-        clock,
-        clock_at,
-        disk,
-        fillable,
-        incremental_syncs,
+        host: given.host,
+        longnames: given.longnames,
+        network: given.network,
+        on: given.on,
+        current_dir: given.current_dir,
+        own_dir: given.own_dir,
+        own_tmp: given.own_tmp,
+        user: given.user,
+        clock: given.clock,
+        clock_at: given.clock_at,
+        disk: given.disk,
+        fillable: given.fillable,
+        incremental_syncs: given.incremental_syncs,
         ports,
         ..new
     })
@@ -111,20 +93,6 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     })
 }
 
-/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
-/// such as the container image, may change.
-fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    let host =
-        |options: &StartOptions| options.exec.as_ref().and_then(HostLocation::of_prefix).map(|host| host.to_string());
-    let (new_host, old_host) = (host(new), host(now));
-    if new_host == old_host {
-        return Ok(());
-    }
-    let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
-    let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
-    Err(cannot_change("exec", &value, &format!("a restart cannot change the host, and the peer runs {old_host}")))
-}
-
 fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     if peer_ip::of_peer(new).map_err(Error::bad_option)? == peer_ip::of_peer(now).map_err(Error::bad_option)? {
         return Ok(());
@@ -148,7 +116,7 @@ fn refusal(option: &str, new: &dyn Debug, now: Option<impl Debug>) -> Error {
     )
 }
 
-fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
+pub(crate) fn cannot_change(option: &str, value: &str, problem: &str) -> Error {
     Error::new(ErrorKind::BadOption, "restart", format!("invalid option `{option}: {value}`: {problem}"))
         .hint("leave this option unchanged, or start another peer")
 }

@@ -257,7 +257,7 @@ impl Disk {
     /// # Errors
     /// `is_bad_option` if the peer lacks the option [`fillable`](crate::StartOptions::fillable).
     pub async fn fill(&self) -> Result<(), Error> {
-        if !self.0.handle.launch_spec().options.fillable {
+        if !self.0.handle.launch_spec().options.given.fillable {
             return Err(Error::new(ErrorKind::BadOption, "fill", "the node has no disk that can be filled")
                 .on(self.0.node())
                 .hint("add `fillable` to `#[peer_test]`, or `fillable: true` to `ct_peer!`"));

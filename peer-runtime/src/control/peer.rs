@@ -316,7 +316,7 @@ impl Peer {
     /// # new.stop().await?; Ok(()) }
     /// ```
     pub fn options(&self) -> &StartOptions {
-        self.handle.launch_spec().repeatable.as_ref()
+        &self.handle.launch_spec().options.given
     }
 
     /// Returns the command line that is derived from the peer's [`options`](Self::options).

@@ -12,34 +12,32 @@ use crate::erlang;
 use crate::faults::table;
 use crate::hosts::location::HostLocation;
 use crate::hosts::placement;
-use crate::options::StartOptions;
 use crate::options::kind::PeerKind;
+use crate::options::resolved::Resolved;
+use crate::options::{Exec, StartOptions};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
-use crate::state::handle::{Adopter, LaunchSpec};
+use crate::state::handle::{Adopter, LaunchSpec, Membership};
 use crate::state::{nickname, own_files};
 use crate::verdicts::owner::PeerEvent;
 
 /// Builds the launch specification for the first start of a peer. `given` holds the options as the user wrote them.
 /// `options` holds the same options plus the peer's endpoint in the test network.
 pub(crate) async fn first(
-    mut given: StartOptions,
+    given: StartOptions,
     mut options: StartOptions,
     owner: Arc<dyn Adopter>,
-    linked: bool,
+    Membership { linked, label, loan }: Membership,
 ) -> Result<LaunchSpec, Error> {
     static SERIAL: AtomicU64 = AtomicU64::new(1);
     options.imply();
     placement::place(&mut options)?;
-    let (name, mut options) = checked(options, linked).await?;
+    let (has_disk, has_clock) = (options.disk, options.clock);
+    let (name, mut options) = checked(given, options, linked).await?;
     options.serial = SERIAL.fetch_add(1, Ordering::Relaxed);
-    // Store the absolute path, so that it stays the same if the origin changes its working directory.
-    given.current_dir.clone_from(&options.current_dir);
     let location = HostLocation::of(&options);
-    // Another peer that is started with a clone of these options must not inherit these two.
-    (given.label, given.loan) = (None, None);
-    let id = owner.names().of(&name, location.as_ref(), options.label.take());
-    let program = || nickname::program(&options).filter(|_| name::chosen_part(&name).is_none()).map(Arc::from);
+    let id = owner.names().of(&name, location.as_ref(), label);
+    let program = || nickname::program(&options.given).filter(|_| name::chosen_part(&name).is_none()).map(Arc::from);
     if let Some(label) = id.label.clone().or_else(program) {
         owner.event(&id.name, PeerEvent::Labelled(&label));
     }
@@ -49,20 +47,18 @@ pub(crate) async fn first(
         let _reservation = Reservation::take(&reserved).map_err(|_| name_in_use(&name))?;
         surroundings::move_to_annex(&id.name, owner.owned()).await?;
     }
-    options.tmp_dir = if options.own_tmp { Some(surroundings::make_tmp(owner.owned()).await?) } else { None };
+    options.tmp_dir = if options.given.own_tmp { Some(surroundings::make_tmp(owner.owned()).await?) } else { None };
     if options.own_dir && options.on.is_none() {
         options.current_dir = Some(owner.make_dir(&id.name)?);
     }
     let request = request(&options)?;
     Ok(LaunchSpec {
-        disk: options.disk.then(|| table::create_disk(&id, &options, owner.clone())).transpose()?,
-        clock: options.clock.then(|| table::create_clock(&id, &options, owner.clone())).transpose()?,
+        disk: has_disk.then(|| table::create_disk(&id, &options, owner.clone())).transpose()?,
+        clock: has_clock.then(|| table::create_clock(&id, &options, owner.clone())).transpose()?,
         name: name.into(),
         id,
         location,
-        kind: PeerKind::of(&options),
-        repeatable: repeatable(&given, &options),
-        given: Arc::new(given),
+        kind: PeerKind::of(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
@@ -71,6 +67,7 @@ pub(crate) async fn first(
         directory: std::env::current_dir().ok().map(Into::into),
         owner,
         linked,
+        loan,
         copied: Arc::default(),
         journal: Arc::default(),
         leniency: Default::default(),
@@ -79,20 +76,21 @@ pub(crate) async fn first(
 
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
 pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
-    let given = changed_options::inherit(given, old)?;
-    let StartOptions { name, on, network, serial, loan, current_dir, tmp_dir, .. } = StartOptions::clone(&old.options);
-    let mut options = StartOptions { name, on, network, serial, loan, ..given.clone() };
+    let given = changed_options::inherit(given, &old.options)?;
+    same_prefix(&given, &old.options.given)?;
+    let (name, on, network) = (Some(old.name.to_string()), old.options.on.clone(), old.options.given.network);
+    let mut options = StartOptions { name, on, network, ..given.clone() };
     options.imply();
     if options.endpoint().is_some() {
-        old.owner.place(&mut options)?;
+        old.owner.place(&mut options, None)?;
     }
-    let (_, options) = checked(options, old.linked).await?;
-    let options = StartOptions { current_dir, tmp_dir, ..options };
+    let (_, mut options) = checked(given, options, old.linked).await?;
+    options.serial = old.options.serial;
+    options.current_dir.clone_from(&old.options.current_dir);
+    options.tmp_dir.clone_from(&old.options.tmp_dir);
     let request = request(&options)?;
     Ok(LaunchSpec {
-        kind: PeerKind::of(&options),
-        repeatable: repeatable(&given, &options),
-        given: Arc::new(given),
+        kind: PeerKind::of(&options.given),
         options: Arc::new(options),
         command_line: launch::command_line(&request).into(),
         request: Arc::new(request),
@@ -100,24 +98,22 @@ pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<Lau
     })
 }
 
-/// Rejects invalid options. Returns the peer's name and the completed options, which contain that name, absolute paths,
-/// and the program built for the option `release`.
-async fn checked(options: StartOptions, linked: bool) -> Result<(String, StartOptions), Error> {
+/// Rejects invalid options. Returns the peer's name and its resolved options.
+async fn checked(given: StartOptions, options: StartOptions, linked: bool) -> Result<(String, Resolved), Error> {
     options.verify()?;
     if let Some(crashes) = options.crashes.filter(|_| !linked) {
         return Err(Error::option("crashes", format!("{crashes:?}"), "the peer is not linked to a test")
             .hint("start it with `ct_peer!`"));
     }
-    let mut options = options.settled()?;
-    release::build(&mut options).await?;
     let name = match (&options.name, &options.host) {
         (Some(name), _) => name.clone(),
         (None, Some(_)) => name::own_name(),
         (None, None) => name::random_name(None),
     };
+    let mut options = Resolved::new(given, options.name(&name))?;
+    release::build(&mut options).await?;
     erlang::verify(&name, &options)?;
     own_files::list(&options)?;
-    options.name = Some(name.clone());
     Ok((name, options))
 }
 
@@ -127,11 +123,24 @@ pub(super) fn name_in_use(name: &str) -> Error {
         .hint("stop it first, or use `random_name` or `ct_peer_name!`")
 }
 
-fn repeatable(given: &StartOptions, options: &StartOptions) -> Arc<StartOptions> {
-    let on = options.on.clone().or_else(|| given.on.clone());
-    Arc::new(StartOptions { name: options.name.clone(), on, network: options.network, ..given.clone() })
+fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
+    options.erlang.as_ref().map_or_else(|| launch::request(options), |erlang| erlang::request(erlang, options))
 }
 
-fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
-    options.erlang.as_ref().map_or_else(|| launch::request(options), |erlang| erlang::request(erlang, options))
+/// Checks that the `exec` prefix still leads to the same host, as far as its arguments show. Other parts of the prefix,
+/// such as the container image, may change.
+fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
+    let host =
+        |options: &StartOptions| options.exec.as_ref().and_then(HostLocation::of_prefix).map(|host| host.to_string());
+    let (new_host, old_host) = (host(new), host(now));
+    if new_host == old_host {
+        return Ok(());
+    }
+    let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
+    let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
+    Err(changed_options::cannot_change(
+        "exec",
+        &value,
+        &format!("a restart cannot change the host, and the peer runs {old_host}"),
+    ))
 }

@@ -28,7 +28,7 @@ pub(super) async fn make_tmp(resources: Arc<Resources>) -> Result<PathBuf, Error
 
 /// Gives the directories to the peer's user. Call it before each spawn, while the peer's name is reserved.
 pub(super) async fn hand_over(LaunchSpec { options, owner, id, .. }: &LaunchSpec) -> Result<(), Error> {
-    if options.own_tmp || options.account.is_some() {
+    if options.given.own_tmp || options.account.is_some() {
         // The keeper of the first start may have been replaced.
         client::remove_at_exit(owner.owned().priv_dir.annex.plan().to_owned()).await;
     }

@@ -172,7 +172,10 @@ impl Control {
         let Ending { exit, requests, .. } = ending;
         let is_own_exit =
             matches!(exit, Reason::Exited(_) | Reason::Killed(_)) && !requests.kill && requests.stop.is_none();
-        if !is_own_exit || self.peer.identity.options.ready.is_none() || self.peer.life.state() != PeerState::Booting {
+        if !is_own_exit
+            || self.peer.identity.options.given.ready.is_none()
+            || self.peer.life.state() != PeerState::Booting
+        {
             return;
         }
         while let Ok(event) = inbox.try_recv() {
@@ -206,9 +209,9 @@ impl Control {
             grace: identity.grace(),
             // With a command prefix such as `ssh`, the origin sees only the exit status of the prefix. That status does
             // not show whether the node stopped gracefully.
-            is_graceful: matches!(options.shutdown, Shutdown::Graceful(_))
+            is_graceful: matches!(options.given.shutdown, Shutdown::Graceful(_))
                 && options.exec.as_ref().and_then(Exec::launcher).is_none(),
-            has_shutdown: options.has_shutdown,
+            has_shutdown: options.given.has_shutdown,
             usual_stops: stopping::usual_exits(identity),
             exit_after_link: if options.exec.is_some() { EXIT_AFTER_SERVER_LINK } else { EXIT_AFTER_LINK },
             // An Erlang node exits slowly because it stops its applications first.
@@ -331,7 +334,7 @@ impl Control {
                 peer.process.signal(peer.identity.os_pid(), signal.number());
             }
             Action::AskToStop(why) => {
-                if peer.identity.options.shutdown == Shutdown::Close {
+                if peer.identity.options.given.shutdown == Shutdown::Close {
                     // With `Shutdown::Close`, `stop` returns without waiting for the exit.
                     let _ = waits.stop.take().map(|stop| stop.send(()));
                 }

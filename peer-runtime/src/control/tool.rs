@@ -41,7 +41,7 @@ pub(crate) async fn output(start: Start) -> Result<String, Error> {
     tool.observe(Observation::Output);
     // A test may expect the error, but hardly a crash behind it.
     tool.observe(if tool.has_crashed() { Observation::Error } else { Observation::ExitStatus });
-    let operation = format!("running `{}`", program_name(&tool.identity.options));
+    let operation = format!("running `{}`", program_name(&tool.identity.options.given));
     if reason != Reason::Exited(0) {
         let what = tool.explain(&reason);
         return Err(tool.error(ErrorKind::ToolFailed(reason), operation, what));

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use peer_node::diag::error::Error;
 use peer_node::distribution::flags::{self, Flag};
 
-use crate::options::{Connection, EnvValue, Erlang, Exec, StartOptions};
+use crate::options::resolved::Resolved;
+use crate::options::{Connection, EnvValue, Erlang, Exec};
 use crate::process::client::{Output, SpawnRequest, Stdin};
 use crate::process::launch::program_of;
 use crate::process::proxy_shell;
@@ -35,22 +36,22 @@ const DEFAULTS: [[&str; 2]; 7] = [
 ];
 
 /// Builds the base spawn request, without the per-start values that a [`StartFlags`] adds.
-pub(crate) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRequest, Error> {
+pub(crate) fn request(erlang: &Erlang, options: &Resolved) -> Result<SpawnRequest, Error> {
     let command = verify(erlang, options).and_then(|()| command(erlang, options));
     let command = command.map_err(|problem| Error::option("erlang", erlang, problem))?;
     let program = program_of(&command, options);
     let mut args = command.args;
-    if !options.args.is_empty() {
+    if !options.given.args.is_empty() {
         // The node can read the arguments after `-extra` with `init:get_plain_arguments()`.
         args.push("-extra".into());
-        args.extend(options.args.iter().cloned());
+        args.extend(options.given.args.iter().cloned());
     }
-    if let Some(post_process) = &options.post_process_args {
+    if let Some(post_process) = &options.given.post_process_args {
         args = post_process(args);
     }
     let (mut env, current_dir) = (options.env_changes(), options.current_dir.clone());
     if let Some(ssh) = options.exec.as_ref().filter(|exec| exec.launcher() == Some("ssh")) {
-        if options.post_process_args.is_none() {
+        if options.given.post_process_args.is_none() {
             // Quote the arguments, because `ssh` joins them into one command for the remote shell.
             args[ssh.args.len()..].iter_mut().for_each(|arg| *arg = quoted(arg));
         }
@@ -59,26 +60,15 @@ pub(crate) fn request(erlang: &Erlang, options: &StartOptions) -> Result<SpawnRe
         env.extend(proxy_shell::variables());
     }
     let output = if options.connection == Connection::StandardIo { Output::Separate } else { Output::Console };
-    Ok(SpawnRequest {
-        program,
-        arg0: None,
-        args,
-        env,
-        current_dir,
-        stdin: Stdin::Pipe,
-        output,
-        intercept: None,
-        user: None,
-        namespaces: Vec::new(),
-    })
+    Ok(SpawnRequest { env, current_dir, stdin: Stdin::Pipe, output, ..SpawnRequest::new(program, args) })
 }
 
 /// Returns the program, such as `ssh`, that starts the node on another machine, or `None` for a local node.
-pub(crate) fn launcher(options: &StartOptions) -> Option<&'static str> {
+pub(crate) fn launcher(options: &Resolved) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
 
-fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
+fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), String> {
     let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
     let is_here = launcher(options).is_none();
     let faults = [
@@ -120,7 +110,7 @@ fn verify(erlang: &Erlang, options: &StartOptions) -> Result<(), String> {
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`. If an emulator flag
 /// appears twice, the later value wins.
-fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
+fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, String> {
     let release = release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
     if options.connection != Connection::StandardIo {
@@ -139,7 +129,7 @@ fn command(erlang: &Erlang, options: &StartOptions) -> Result<Exec, String> {
         // Add no default flags with `exec`, because a script or a container image may set its own flags.
         return Ok(Exec { program: exec.program.clone(), args: [exec.args.clone(), args].concat() });
     }
-    let given = given_flags(&args, &options.env);
+    let given = given_flags(&args, &options.given.env);
     // Normalize the flag names before comparing them. `+S4` means `+S 4`, so drop the digits. `+SP` sets the same value
     // as `+S`, but as a percentage, so drop the `P`.
     let is_given =
@@ -154,7 +144,7 @@ fn absolute(path: &Path) -> Result<PathBuf, String> {
 }
 
 /// Reads the release of the node, if it has one.
-pub(crate) fn release(erlang: &Erlang, options: &StartOptions) -> Result<Option<Release>, String> {
+pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Release>, String> {
     let Some(directory) = &erlang.release else { return Ok(None) };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {

@@ -148,7 +148,7 @@ fn prompted(peer: &Incarnation, prompt: Option<&Term>) -> bool {
     if let Some(prompt) = prompt.and_then(Term::characters).filter(|prompt| !prompt.is_empty()) {
         peer.console.print(Source::Console, prompt.as_bytes());
     }
-    peer.identity.options.input == Input::Fed
+    peer.identity.options.given.input == Input::Fed
 }
 
 async fn input(
@@ -176,7 +176,7 @@ async fn get_until(peer: &Incarnation, module: &str, name: &str, extra: &[Term])
     let io = &peer.erlang.io;
     let mut state = Term::List(Vec::new());
     loop {
-        let read = if peer.identity.options.input == Input::Fed { io.read(line).await } else { None };
+        let read = if peer.identity.options.given.input == Input::Fed { io.read(line).await } else { None };
         let chars = read.as_deref().map_or_else(|| atom("eof"), characters);
         let args = [&[state, chars], extra].concat();
         let Some(Ok(Term::Tuple(mut answer))) = call(peer, module, name, &args, Deadline::after(CALL)).await else {

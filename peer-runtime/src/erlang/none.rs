@@ -9,13 +9,14 @@ use tokio::task::JoinHandle;
 
 use crate::calls::connection::ConnectionContext;
 use crate::link::tcp::Listener;
-use crate::options::{Erlang, StartOptions};
+use crate::options::Erlang;
+use crate::options::resolved::Resolved;
 use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 use crate::state::incarnation::Incarnation;
 
-pub(crate) fn verify(_: &str, _: &StartOptions) -> Result<(), Error> {
+pub(crate) fn verify(_: &str, _: &Resolved) -> Result<(), Error> {
     Ok(())
 }
 
@@ -42,6 +43,6 @@ pub(crate) fn places(_: &Incarnation, _: Deadline) -> Vec<(String, String)> {
     Vec::new()
 }
 
-pub(crate) fn request(erlang: &Erlang, _: &StartOptions) -> Result<SpawnRequest, Error> {
+pub(crate) fn request(erlang: &Erlang, _: &Resolved) -> Result<SpawnRequest, Error> {
     match *erlang {}
 }

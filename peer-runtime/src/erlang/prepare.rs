@@ -6,18 +6,19 @@ use peer_node::diag::error::Error;
 use super::command::{self, Origin, StartFlags};
 use super::{distribution, setup};
 use crate::link::tcp::Listener;
-use crate::options::{Connection, StartOptions};
+use crate::options::Connection;
+use crate::options::resolved::Resolved;
 use crate::process::client::SpawnRequest;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::handle::LaunchSpec;
 
-fn is_distributed(options: &StartOptions) -> bool {
+fn is_distributed(options: &Resolved) -> bool {
     options.connection == Connection::Distribution
         || options.erlang.as_ref().is_some_and(|erlang| erlang.cookie.is_some() || erlang.is_distributed)
 }
 
 /// Refuses a node that cannot join the cluster that its options ask for.
-pub(crate) fn verify(name: &str, options: &StartOptions) -> Result<(), Error> {
+pub(crate) fn verify(name: &str, options: &Resolved) -> Result<(), Error> {
     if !is_distributed(options) && options.erlang.as_ref().is_none_or(|erlang| erlang.cluster.is_none()) {
         return Ok(());
     }

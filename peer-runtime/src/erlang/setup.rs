@@ -12,27 +12,28 @@ use peer_node::term::Atom;
 
 use super::command::{self as launch, Cluster, Name, Release, StartFlags, variable};
 use super::tools;
-use crate::options::{Erlang, StartOptions};
+use crate::options::Erlang;
+use crate::options::resolved::Resolved;
 use crate::process::client::SpawnRequest;
 
 /// Whether the node uses a long name. `None` if its options do not determine that.
-pub(super) fn has_long_name(options: &StartOptions) -> Option<bool> {
-    options.longnames.or_else(|| Some(options.host.as_ref()?.contains('.')))
+pub(super) fn has_long_name(options: &Resolved) -> Option<bool> {
+    options.given.longnames.or_else(|| Some(options.given.host.as_ref()?.contains('.')))
 }
 
 /// Builds the name of a node that runs on another machine, in the same way as OTP's `peer` module.
-pub(super) fn name_elsewhere(name: &str, options: &StartOptions) -> Name {
+pub(super) fn name_elsewhere(name: &str, options: &Resolved) -> Name {
     Name {
-        text: options.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
+        text: options.given.host.as_ref().map_or_else(|| name.to_owned(), |host| format!("{name}@{host}")),
         is_long: has_long_name(options) == Some(true),
-        needs_loopback_flag: matches!(options.host.as_deref(), Some("localhost" | "127.0.0.1")),
+        needs_loopback_flag: matches!(options.given.host.as_deref(), Some("localhost" | "127.0.0.1")),
     }
 }
 
 /// A node on this machine that is about to start.
 pub(super) struct Setup<'a> {
     pub(super) name: &'a str,
-    pub(super) options: &'a StartOptions,
+    pub(super) options: &'a Resolved,
     /// The directory in which the node's files are written.
     pub(super) directory: &'a Path,
     /// The spawn request derived from the options, before the Erlang-specific additions.
@@ -63,7 +64,7 @@ impl Setup<'_> {
         let script = release.file("env.sh");
         let script_flags = if script.exists() { self.source(&script).await? } else { Vec::new() };
         let SpawnRequest { program, env, .. } = self.start.request(self.base);
-        let given = launch::given_flags(&self.base.args, &self.options.env);
+        let given = launch::given_flags(&self.base.args, &self.options.given.env);
         let vm_args = release.vm_args(script_flags, &given, &env)?;
         self.start.release.vm_args = Some(self.write("peer_vm.args", vm_args.as_bytes())?);
         // Give the node a copy of `sys.config`, because Elixir may write the result of `config/runtime.exs` into that
@@ -109,14 +110,14 @@ impl Setup<'_> {
                 member.name()
             ));
         }
-        let host = self.options.host.as_deref().unwrap_or(of_cluster);
+        let host = self.options.given.host.as_deref().unwrap_or(of_cluster);
         let interface = match self.address(host, member).await? {
             Some(IpAddr::V4(ip)) => Some(self.write("peer_interface.config", launch::interface_config(ip).as_bytes())?),
             _ => None,
         };
         // Pass the cookie in a file, because other processes can read a command line or an environment.
         self.write(".erlang.cookie", member.cookie().as_bytes())?;
-        let home = variable(&self.options.env, "HOME").filter(|_| self.has_variable("HOME"));
+        let home = variable(&self.options.given.env, "HOME").filter(|_| self.has_variable("HOME"));
         let (epmd_port, cookie_home) = (member.epmd_port(), self.directory.to_owned());
         self.start.name = Some(Name { text: format!("{}@{host}", self.name), is_long, needs_loopback_flag: false });
         self.start.cluster = Some(Cluster { epmd_port, interface, cookie_home, home });
@@ -125,7 +126,7 @@ impl Setup<'_> {
 
     /// Rejects user settings that would prevent the node from joining its cluster.
     fn check_cluster(&self, member: &Member) -> Result<(), String> {
-        let env = &self.options.env;
+        let env = &self.options.given.env;
         if self.has_variable("ERL_EPMD_PORT")
             && variable(env, "ERL_EPMD_PORT").is_some_and(|port| port != *member.epmd_port().to_string())
         {
@@ -149,7 +150,7 @@ impl Setup<'_> {
     /// node has no `host` option.
     async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, String> {
         let address = distribution::address(host).await;
-        if self.options.host.is_none() {
+        if self.options.given.host.is_none() {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }
         let unknown =
@@ -164,7 +165,7 @@ impl Setup<'_> {
 
     /// Whether the option `env` has this variable.
     fn has_variable(&self, name: &str) -> bool {
-        self.options.env.iter().any(|(given, _)| given == name)
+        self.options.given.env.iter().any(|(given, _)| given == name)
     }
 
     /// Writes a file into the node's directory, and returns its path.

@@ -12,7 +12,8 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_node::protocol::link::reader::Reader;
 
 use super::command::variable;
-use crate::options::{Exec, StartOptions};
+use crate::options::Exec;
+use crate::options::resolved::Resolved;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
 use crate::process::launch;
 
@@ -24,8 +25,8 @@ const ERLANG_TOOL: Duration = Duration::from_secs(30);
 const KEPT: usize = 4 << 20;
 
 /// Searches for a program in the node's `PATH`, and then in the origin's `PATH`.
-fn find(program: &Path, options: &StartOptions) -> Option<PathBuf> {
-    let paths = [variable(&options.env, "PATH"), std::env::var_os("PATH")];
+fn find(program: &Path, options: &Resolved) -> Option<PathBuf> {
+    let paths = [variable(&options.given.env, "PATH"), std::env::var_os("PATH")];
     paths
         .iter()
         .flatten()
@@ -35,13 +36,13 @@ fn find(program: &Path, options: &StartOptions) -> Option<PathBuf> {
 }
 
 /// Returns the root directory of the installation that contains `program`.
-pub(super) fn root(program: &Path, options: &StartOptions) -> Option<PathBuf> {
+pub(super) fn root(program: &Path, options: &Resolved) -> Option<PathBuf> {
     Some(find(program, options)?.canonicalize().ok()?.ancestors().nth(2)?.to_owned())
 }
 
 /// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node cannot run the shim
 /// itself, because a shim needs the user's home directory and working directory.
-pub(super) async fn erl_behind_shim(options: &StartOptions) -> Result<Option<PathBuf>, String> {
+pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf>, String> {
     let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else { return Ok(None) };
     let print = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
     let root = ask_path((shim, ["-noshell", "-boot", "no_dot_erlang", "-eval", print]).into(), options).await?;
@@ -49,7 +50,7 @@ pub(super) async fn erl_behind_shim(options: &StartOptions) -> Result<Option<Pat
 }
 
 /// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no `elixir`.
-pub(super) async fn elixir_libraries(options: &StartOptions) -> Result<Vec<PathBuf>, String> {
+pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>, String> {
     let Some(elixir) = find("elixir".as_ref(), options) else { return Ok(Vec::new()) };
     let home = match root(&elixir, options).map(|root| root.join("lib")) {
         Some(home) if home.join("elixir/ebin").is_dir() => home,
@@ -60,7 +61,7 @@ pub(super) async fn elixir_libraries(options: &StartOptions) -> Result<Vec<PathB
 }
 
 /// Runs a command, and returns the last line of its output as a path.
-async fn ask_path(command: Exec, options: &StartOptions) -> Result<PathBuf, String> {
+async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, String> {
     let mut request = launch::beside(&command, options);
     // Do not run in the peer's own directory, because a version manager finds the user's project from the working
     // directory.

@@ -42,3 +42,10 @@ pub trait Device: Any + Send + Sync {
     /// Undoes the unsynced changes. All processes of the peer must have ended. `tear` overrides the disk's own seed.
     fn lose_power(&self, tear: Option<u64>) -> Answer<'_, io::Result<PowerLoss>>;
 }
+
+/// The start options of a simulated disk.
+pub struct DiskOptions {
+    pub directory: PathBuf,
+    pub fillable: bool,
+    pub incremental_syncs: bool,
+}

@@ -59,7 +59,7 @@ impl ScopeNetwork {
     }
 
     /// Reserves a network endpoint for a new peer, unless its option `network` is already set.
-    pub(crate) fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
+    pub(crate) fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error> {
         match (options.network, self.session()?) {
             (Some(None), _) | (None, None) => {}
             (Some(Some(_)), _) => verify(options)?,
@@ -68,7 +68,7 @@ impl ScopeNetwork {
                 options.network = Some(Some(session.reserve()?));
             }
         }
-        if let (Some(session), Some(endpoint), Some(label)) = (self.session()?, options.endpoint(), &options.label) {
+        if let (Some(session), Some(endpoint), Some(label)) = (self.session()?, options.endpoint(), label) {
             session.label(endpoint, label);
         }
         Ok(())

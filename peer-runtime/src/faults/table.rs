@@ -12,9 +12,10 @@ use peer_report::facts::clock_fault::ClockFault;
 use tokio::net::TcpStream;
 
 use super::clock::ClockDevice;
-use super::device::{Answer, Device};
+use super::device::{Answer, Device, DiskOptions};
 use super::session::{OnLost, Session};
-use crate::options::{Endpoint, StartOptions, date};
+use crate::options::resolved::Resolved;
+use crate::options::{Endpoint, date};
 use crate::process::client::SpawnRequest;
 use crate::verdicts::owner::Owner;
 
@@ -37,7 +38,7 @@ pub trait Faults: Sync {
     fn create_disk(
         &self,
         peer: &NodeId,
-        options: &StartOptions,
+        options: &DiskOptions,
         owner: Arc<dyn Owner>,
     ) -> Result<Arc<dyn Device>, Error>;
 
@@ -72,24 +73,25 @@ pub(crate) fn prepare_interception(request: &[u8]) -> io::Result<Interception> {
     linked().ok_or(io::ErrorKind::Unsupported)?.prepare_interception(request)
 }
 
-pub(crate) fn create_disk(
-    peer: &NodeId,
-    options: &StartOptions,
-    owner: Arc<dyn Owner>,
-) -> Result<Arc<dyn Device>, Error> {
+pub(crate) fn create_disk(peer: &NodeId, options: &Resolved, owner: Arc<dyn Owner>) -> Result<Arc<dyn Device>, Error> {
     let missing =
         || Error::option("disk", true, "it needs the feature `faults` of `peer`, and Linux with the GNU C library");
-    linked().ok_or_else(missing)?.create_disk(peer, options, owner)
+    let disk = DiskOptions {
+        directory: options.current_dir.clone().unwrap_or_default(),
+        fillable: options.given.fillable,
+        incremental_syncs: options.given.incremental_syncs,
+    };
+    linked().ok_or_else(missing)?.create_disk(peer, &disk, owner)
 }
 
 pub(crate) fn create_clock(
     peer: &NodeId,
-    options: &StartOptions,
+    options: &Resolved,
     owner: Arc<dyn Owner>,
 ) -> Result<Arc<dyn ClockDevice>, Error> {
     let missing = || Error::option("clock", true, "it needs the feature `faults` of `peer`");
     let clock = linked().ok_or_else(missing)?.create_clock(peer, owner)?;
-    if let Some(time) = options.clock_at {
+    if let Some(time) = options.given.clock_at {
         let ahead = time.duration_since(clock.now());
         let jump = ahead.map_or_else(|behind| ClockFault::SetBack(behind.duration()), ClockFault::Advance);
         let refused = |_| Error::option("clock_at", date(time), "a clock shows only the years 1970 to 2199");
@@ -119,9 +121,9 @@ pub(super) async fn start_network(on_lost: OnLost, seed: Option<u64>) -> Result<
 }
 
 /// If the peer has a network endpoint, modifies `request` so that the process starts in that endpoint's namespaces.
-pub(crate) async fn enter(options: &StartOptions, request: &mut SpawnRequest) -> Result<(), Error> {
+pub(crate) async fn enter(options: &Resolved, request: &mut SpawnRequest) -> Result<(), Error> {
     match options.endpoint().zip(linked()) {
-        Some((endpoint, faults)) => faults.enter(endpoint, options.name.clone(), request).await,
+        Some((endpoint, faults)) => faults.enter(endpoint, options.given.name.clone(), request).await,
         None => Ok(()),
     }
 }

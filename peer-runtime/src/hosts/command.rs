@@ -15,7 +15,7 @@ use rand::rngs::SysRng;
 use super::wire::{PROBE, RELAY};
 use crate::options::{EnvValue, Host, Launcher};
 use crate::os::loader::{EXECUTABLE, PORTABLE};
-use crate::process::client::{Output, SpawnRequest, Stdin};
+use crate::process::client::{SpawnRequest, Stdin};
 use crate::process::proxy_shell;
 
 mod container;
@@ -117,18 +117,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
     };
     let mut args = parts.concat();
     let program = args.remove(0).into();
-    SpawnRequest {
-        program,
-        arg0: None,
-        args,
-        env,
-        current_dir: None,
-        stdin: Stdin::Pipe,
-        output: Output::Separate,
-        intercept: None,
-        user: None,
-        namespaces: Vec::new(),
-    }
+    SpawnRequest { env, stdin: Stdin::Pipe, ..SpawnRequest::new(program, args) }
 }
 
 /// The script that starts the relay on a host, as one line.

@@ -8,7 +8,8 @@ use std::fmt;
 use peer_base::util::name;
 
 use super::placement;
-use crate::options::{Exec, Host, Launcher, StartOptions};
+use crate::options::resolved::Resolved;
+use crate::options::{Exec, Host, Launcher};
 
 /// The flags of `ssh` that take a value.
 const SSH_VALUES: &str = "BbcDEeFIiJLlmOoPpQRSWw";
@@ -32,8 +33,8 @@ impl HostLocation {
     ///
     /// A host chosen by `PEER_PLACEMENT` also gives `None`. Otherwise that variable would change which peer names a
     /// test can use.
-    pub(crate) fn of(options: &StartOptions) -> Option<Self> {
-        options.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
+    pub(crate) fn of(options: &Resolved) -> Option<Self> {
+        options.given.host.as_deref().and_then(Self::named).or_else(|| match &options.on {
             Some(host) if placement::may_be_placed(host) => None,
             Some(host) => Some(Self::of_host(host)),
             None => Self::of_prefix(options.exec.as_ref()?),

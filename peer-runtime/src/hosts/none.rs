@@ -6,9 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::failure::{HostFailure, HostProblem};
-
-use crate::options::StartOptions;
 use crate::options::peer_ip::HostAddress;
+use crate::options::resolved::Resolved;
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::{CopiedFile, FetchedFile, Placed};
 
@@ -51,7 +50,7 @@ impl HostLease {
         match *self {}
     }
 
-    pub(crate) fn of(_: &Arc<StartOptions>) -> Option<Self> {
+    pub(crate) fn of(_: &Resolved) -> Option<Self> {
         None
     }
 
@@ -75,7 +74,7 @@ impl HostLease {
     }
 }
 
-pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+pub(crate) async fn connect(_: &str, options: &Resolved) -> Result<Option<Arc<HostConnection>>, HostFailure> {
     let Some(host) = &options.on else { return Ok(None) };
     let what = if cfg!(linux_backend) {
         "this needs `features = [\"hosts\"]` in the dependency `peer` of Cargo.toml"
@@ -86,7 +85,7 @@ pub(crate) async fn connect(_: &str, options: &Arc<StartOptions>) -> Result<Opti
     Err(HostFailure { host, launcher, problem: HostProblem::Other(what.to_owned()), said: String::new() })
 }
 
-pub(crate) async fn spawn_beside(_: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {
+pub(crate) async fn spawn_beside(_: &Resolved, request: SpawnRequest) -> io::Result<Spawned> {
     client::spawn(request, None).await
 }
 

@@ -85,17 +85,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     let hosts =
         HOSTS.as_ref().map_err(|problem| Error::bad_option(format!("invalid variable {PLACEMENT}: {problem}")))?;
     let is = |launcher| options.on.as_ref().is_some_and(|host| host.launcher == launcher);
-    let stays = options.disk
-        || options.clock
-        || options.own_tmp
-        || options.user.is_some()
-        || options.exec.is_some()
-        || options.program.is_some()
-        || options.detached == Some(false)
-        || options.endpoint().is_some()
-        || options.is_erlang()
-        || options.connection.is_distribution();
-    let moves = is(Launcher::Placed) || (options.on.is_none() && !stays);
+    let moves = is(Launcher::Placed) || (options.on.is_none() && !options.needs_this_machine());
     if moves && !hosts.is_empty() {
         variables::mark_used(PLACEMENT);
         // Start at a random host. Under nextest each test is a separate process, and they would otherwise all begin

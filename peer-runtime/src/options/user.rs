@@ -23,7 +23,7 @@ pub(crate) enum User {
 }
 
 /// A user other than that of this process.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Account {
     pub(crate) credentials: Credentials,
     /// The environment variables that describe the user.

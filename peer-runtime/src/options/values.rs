@@ -328,8 +328,7 @@ pub enum Input {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Exec {
     pub(crate) program: PathBuf,
-    #[doc(hidden)]
-    pub args: Vec<OsString>,
+    pub(crate) args: Vec<OsString>,
 }
 
 /// Programs that start a command on another machine or in a container.

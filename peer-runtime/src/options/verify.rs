@@ -114,32 +114,18 @@ impl StartOptions {
         self.clock |= self.clock_at.is_some();
     }
 
-    /// Fixes the choices that must stay the same across restarts: the connection of a peer on another host, the OTP
-    /// release, and the absolute path of `current_dir`, since the origin may change its own directory later.
-    pub(crate) fn settled(mut self) -> Result<Self, Error> {
-        if self.on.is_some() {
-            // All traffic goes through the connection to the host, so the option `connection` does not apply.
-            self.connection = Connection::StandardIo;
-            return Ok(self);
-        }
-        if let (Some(erlang), Some(release)) = (&mut self.erlang, &self.release) {
-            erlang.select(release)?;
-        }
-        if let Some(user) = &self.user {
-            self.account = user.account()?;
-            if self.account.is_some() && self.clock {
-                user.require("SYS_PTRACE", "with `clock`, it")?;
-            }
-            if self.account.is_some() && self.endpoint().is_some() {
-                let hint = "remove `user`: in a network, a peer does not run as root";
-                user.require("SYS_ADMIN", "with `network`, it").map_err(|error| error.hint(hint))?;
-            }
-        }
-        if let Some(dir) = &self.current_dir {
-            let absolute = std::path::absolute(dir);
-            self.current_dir = Some(absolute.map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?);
-        }
-        Ok(self)
+    /// Whether `PEER_PLACEMENT` must leave the peer on this machine.
+    pub(crate) fn needs_this_machine(&self) -> bool {
+        self.disk
+            || self.clock
+            || self.own_tmp
+            || self.user.is_some()
+            || self.exec.is_some()
+            || self.program.is_some()
+            || self.detached == Some(false)
+            || self.endpoint().is_some()
+            || self.is_erlang()
+            || self.connection.is_distribution()
     }
 
     /// Rejects options that have no effect if a launcher such as `ssh` starts the node.

@@ -9,7 +9,8 @@ use peer_base::util::name;
 use peer_node::diag::error::Error;
 use peer_node::protocol::wire::{MAIN, SELF};
 
-use crate::options::{Connection, Exec, Input, StartOptions};
+use crate::options::resolved::Resolved;
+use crate::options::{Connection, Exec, Input};
 use crate::os::processes;
 use crate::process::client::{Output, SpawnRequest, Stdin};
 use crate::util::cargo;
@@ -22,8 +23,8 @@ pub(crate) const FLAG: &str = "peer-node";
 pub(crate) const RELEASES: &str = "peer-releases";
 
 /// Builds the spawn request for `options`. Fails if `post_process_args` returned invalid arguments.
-pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
-    let (program, arg0, leading, marker) = match (&options.exec, &options.program) {
+pub fn request(options: &Resolved) -> Result<SpawnRequest, Error> {
+    let (program, arg0, leading, marker) = match (&options.exec, &options.given.program) {
         (None, None) => {
             (processes::own_executable().to_owned(), Some(name::own_path().into_os_string()), &[] as &[_], Some(SELF))
         }
@@ -32,8 +33,8 @@ pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
     };
     let mut args: Vec<OsString> = leading.to_vec();
     args.extend(marker.map(OsString::from));
-    args.extend(options.args.iter().cloned());
-    if let Some(post_process) = &options.post_process_args {
+    args.extend(options.given.args.iter().cloned());
+    if let Some(post_process) = &options.given.post_process_args {
         args = post_process(args);
         // Check that `post_process_args` has kept the `SELF` argument. Without it, the process would run `main` instead
         // of becoming a node. The `MAIN` argument is not checked, because a wrapper command may embed it in another
@@ -47,47 +48,39 @@ pub fn request(options: &StartOptions) -> Result<SpawnRequest, Error> {
         }
     }
     let output = match options.connection {
-        _ if options.separate_stderr => Output::Separate,
-        _ if options.program.is_some() => Output::Console,
+        _ if options.given.separate_stderr => Output::Separate,
+        _ if options.given.program.is_some() => Output::Console,
         Connection::StandardIo => Output::Separate,
-        _ if options.relays_console() => Output::Console,
+        _ if options.given.relays_console() => Output::Console,
         _ => Output::Inherited,
     };
-    let stdin = match options.input {
+    let stdin = match options.given.input {
         // A node reads its boot specification from this pipe, and then replaces its standard input itself.
-        _ if options.program.is_none() => Stdin::Pipe,
+        _ if options.given.program.is_none() => Stdin::Pipe,
         Input::Fed => Stdin::Pipe,
         Input::Empty => Stdin::Null,
     };
     let (env, current_dir) = (options.env_changes(), options.current_dir.clone());
     Ok(SpawnRequest {
-        program,
         arg0,
-        args,
         env,
         current_dir,
         stdin,
         output,
-        intercept: None,
         user: options.credentials().cloned(),
-        namespaces: Vec::new(),
+        ..SpawnRequest::new(program, args)
     })
 }
 
 /// Builds the spawn request for a helper command that runs with the environment and directory of the peer with these
 /// `options`.
-pub(crate) fn beside(command: &Exec, options: &StartOptions) -> SpawnRequest {
+pub(crate) fn beside(command: &Exec, options: &Resolved) -> SpawnRequest {
     SpawnRequest {
-        program: program_of(command, options),
-        arg0: None,
-        args: command.args.clone(),
         env: options.env_changes(),
         current_dir: options.current_dir.clone(),
-        stdin: Stdin::Null,
         output: Output::Console,
-        intercept: None,
         user: options.credentials().cloned(),
-        namespaces: Vec::new(),
+        ..SpawnRequest::new(program_of(command, options), command.args.clone())
     }
 }
 
@@ -98,7 +91,7 @@ pub(crate) fn command_line(request: &SpawnRequest) -> Vec<OsString> {
 }
 
 /// The path of the program. A relative path is relative to the origin's directory, not to the peer's.
-pub(crate) fn program_of(exec: &Exec, options: &StartOptions) -> PathBuf {
+pub(crate) fn program_of(exec: &Exec, options: &Resolved) -> PathBuf {
     if let Some(moved) = cargo::relocated(&exec.program) {
         return moved;
     }

@@ -7,9 +7,10 @@ use std::path::PathBuf;
 use peer_node::diag::error::{Error, ErrorKind};
 
 use super::build::output;
-use super::client::{Output, SpawnRequest, Stdin};
+use super::client::SpawnRequest;
 use super::launch::RELEASES;
-use crate::options::{Exec, StartOptions};
+use crate::options::Exec;
+use crate::options::resolved::Resolved;
 use crate::util::cargo;
 
 const BUILD: &str = include_str!("release/build.sh");
@@ -18,8 +19,8 @@ const BUILD: &str = include_str!("release/build.sh");
 const SELF: &str = "self";
 
 /// If the option `release` is set, builds that release and replaces the program in the option `exec` with the result.
-pub(crate) async fn build(options: &mut StartOptions) -> Result<(), Error> {
-    let (Some(release), Some(exec)) = (options.release.clone(), options.exec.clone()) else { return Ok(()) };
+pub(crate) async fn build(options: &mut Resolved) -> Result<(), Error> {
+    let (Some(release), Some(exec)) = (options.given.release.clone(), options.exec.clone()) else { return Ok(()) };
     if release == SELF {
         return Ok(());
     }
@@ -31,17 +32,10 @@ pub(crate) async fn build(options: &mut StartOptions) -> Result<(), Error> {
     let args: [OsString; 7] =
         ["-c".into(), BUILD.into(), "sh".into(), (&release).into(), program.clone(), cache.into(), profile.into()];
     let request = SpawnRequest {
-        program: "sh".into(),
-        arg0: None,
-        args: args.to_vec(),
         env: platform.map(|platform| ("CARGO_BUILD_TARGET".into(), platform.into())).into_iter().collect(),
         // Cargo sets this variable when it runs tests.
         current_dir: std::env::var_os("CARGO_MANIFEST_DIR").map(PathBuf::from),
-        stdin: Stdin::Null,
-        output: Output::Separate,
-        intercept: None,
-        user: None,
-        namespaces: Vec::new(),
+        ..SpawnRequest::new("sh", args.to_vec())
     };
     let failed = |what: String| {
         let program = program.to_string_lossy();

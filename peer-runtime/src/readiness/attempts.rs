@@ -22,7 +22,8 @@ use super::status::{Interrupt, Miss, ReadyStatus};
 use super::{check, http, port, probe, protocol, socket};
 use crate::faults::table;
 use crate::hosts::{self, HostConnection};
-use crate::options::{Exec, HttpRequest, ReadyCondition, Server, StartOptions, WaitBoot, abstract_name};
+use crate::options::resolved::Resolved;
+use crate::options::{Exec, HttpRequest, ReadyCondition, Server, WaitBoot, abstract_name};
 use crate::output::tail::Tail;
 use crate::process::client::SpawnRequest;
 use crate::process::launch;
@@ -41,7 +42,7 @@ const BAD_REQUEST: u16 = 400;
 #[derive(Debug)]
 pub(super) struct Attempts {
     pub(super) condition: ReadyCondition,
-    options: Arc<StartOptions>,
+    options: Arc<Resolved>,
     /// The working directory of the program, on its host.
     directory: Option<PathBuf>,
     earlier: Option<Earlier>,
@@ -52,7 +53,7 @@ pub(super) struct Attempts {
 
 impl Attempts {
     pub(super) fn new(
-        options: &Arc<StartOptions>,
+        options: &Arc<Resolved>,
         host: Option<&HostConnection>,
         directory: Option<PathBuf>,
     ) -> Result<Self, Error> {
@@ -79,7 +80,7 @@ impl Attempts {
     ) -> Result<(), Error> {
         let (options, from) = (&self.options, self.options.endpoint());
         let refuse = |problem: String, hint: &str| {
-            Err(Error::option("ready", options.ready.clone().unwrap_or_default(), problem).hint(hint))
+            Err(Error::option("ready", options.given.ready.clone().unwrap_or_default(), problem).hint(hint))
         };
         let taken = |at: &dyn fmt::Debug, other: &str| {
             let hint = format!("stop that process, or give the program {other}");
@@ -171,7 +172,7 @@ impl Attempts {
     }
 
     fn boot_limit(&self) -> Duration {
-        setting::extended(match self.options.wait_boot {
+        setting::extended(match self.options.given.wait_boot {
             WaitBoot::For(limit) => limit,
             WaitBoot::Notify(_) => BOOT,
             WaitBoot::No => UNLIMITED,

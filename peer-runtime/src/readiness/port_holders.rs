@@ -56,7 +56,7 @@ pub(super) fn hint(launch_spec: &LaunchSpec) -> Option<String> {
 /// Returns the port in the option `ready`, or else those in the arguments. Returns `None` unless the peer is a server in
 /// the network of this machine.
 fn ports(LaunchSpec { options, command_line, .. }: &LaunchSpec) -> Option<Vec<u16>> {
-    let ready = options.ready.as_ref().filter(|_| options.on.is_none() && options.endpoint().is_none())?;
+    let ready = options.given.ready.as_ref().filter(|_| options.on.is_none() && options.endpoint().is_none())?;
     let last_number = |argument: &OsString| argument.to_str()?.rsplit([':', '=']).next()?.parse().ok();
     Some(match &ready.0 {
         ReadyCondition::Tcp(at) => vec![at.port()],

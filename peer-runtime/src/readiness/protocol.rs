@@ -7,7 +7,8 @@ use peer_base::util::timeouts::{ANSWER, Deadline};
 
 use super::response::NoStatus;
 use super::{http, port};
-use crate::options::{Endpoint, StartOptions};
+use crate::options::Endpoint;
+use crate::options::resolved::Resolved;
 
 /// Finds out whether the server at `at` speaks TLS, or only HTTP/2.
 ///
@@ -27,7 +28,7 @@ pub(super) async fn identify(from: Option<Endpoint>, at: SocketAddr) -> Option<N
 }
 
 /// Returns what to write instead of `Ready::Http`, for the peer with `options` whose server at `at` sends `reply`.
-pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &StartOptions) -> String {
+pub(super) fn advice(reply: &NoStatus, at: SocketAddr, options: &Resolved) -> String {
     let is_peer = at.ip() == Ipv4Addr::LOCALHOST || options.on.is_some() || options.endpoint().is_some();
     let tcp = if is_peer { format!("`Ready::Tcp({})`", at.port()) } else { "`Ready::TcpAt`".to_owned() };
     let client = match reply {

@@ -21,7 +21,7 @@ use super::time_off::BUILDS;
 use crate::options::Exec;
 use crate::os::processes::{self, Seen};
 use crate::process::build;
-use crate::process::client::{Output, SpawnRequest, Stdin};
+use crate::process::client::SpawnRequest;
 use crate::process::run::{Run, is_runner};
 use crate::util::cargo::{self, BinBuild, Invocation};
 
@@ -146,16 +146,8 @@ fn build(cargo: &Path, Invocation { args, directory }: Invocation, folder: &Path
     let removed = std::env::vars_os().map(|(name, _)| name).filter(|name| cargo::is_of_package(name));
     let removals = removed.flat_map(|name| ["-u".into(), name]);
     let request = SpawnRequest {
-        program: "env".into(),
-        arg0: None,
-        args: removals.chain([cargo.into()]).chain(args).collect::<Vec<OsString>>(),
-        env: Vec::new(),
         current_dir: directory,
-        stdin: Stdin::Null,
-        output: Output::Separate,
-        intercept: None,
-        user: None,
-        namespaces: Vec::new(),
+        ..SpawnRequest::new("env", removals.chain([cargo.into()]).chain(args).collect::<Vec<OsString>>())
     };
     let messages = threads::block_on(build::output(request))?.text();
     let built = cargo::executable_in(&messages).ok_or("cargo has reported no executable")?;

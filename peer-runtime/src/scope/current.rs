@@ -12,7 +12,8 @@ use peer_node::node;
 use super::handle::Scope;
 use crate::control::boot::Start;
 use crate::options::StartOptions;
-use crate::options::loan::Loan;
+use crate::state::handle::Membership;
+use crate::state::loan::Loan;
 use crate::verdicts::owner::{PeerEvent, PeerEvents};
 use crate::verdicts::warning::{Policy, Warning};
 
@@ -161,7 +162,7 @@ fn set(scope: Option<Scope>) -> Option<Scope> {
 /// - Under nextest, each test has a process of its own, and so starts its own server. A function with
 ///   `#[peer::shared]` starts only one.
 pub fn start(options: impl Into<StartOptions>) -> Start {
-    scope().start(options.into(), false)
+    scope().start(options.into(), Membership::default())
 }
 
 /// Starts a peer that is linked to the current scope. The peer ends when the scope ends. With
@@ -184,7 +185,11 @@ pub fn start(options: impl Into<StartOptions>) -> Start {
 /// # Ok(()) } // the program's scope ends here, and the peer with it
 /// ```
 pub fn start_link(options: impl Into<StartOptions>) -> Start {
-    scope().start_on_loan(options.into(), loan())
+    start_labelled(options.into(), None)
+}
+
+pub(super) fn start_labelled(options: StartOptions, label: Option<Arc<str>>) -> Start {
+    scope().start_on_loan(options, label, loan())
 }
 
 /// Returns the private directory of the current scope, for files of the test. Only this user can enter it. It

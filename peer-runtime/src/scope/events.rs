@@ -102,8 +102,8 @@ impl Adopter for Scope {
         Box::pin(self.0.peers.until_ended())
     }
 
-    fn place(&self, options: &mut StartOptions) -> Result<(), Error> {
-        self.network().place(options)
+    fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error> {
+        self.network().place(options, label)
     }
 
     fn test_name(&self) -> Option<&str> {

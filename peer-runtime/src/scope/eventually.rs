@@ -11,7 +11,7 @@ use peer_node::diag::error::{Error, ErrorKind};
 use peer_report::foreign::client_errors;
 
 use super::current;
-use super::lane::Polls;
+use super::lane::AttemptSeries;
 use crate::options::answer::{Success, answer};
 use crate::options::look::Look;
 use crate::verdicts::caveat::Doubt;
@@ -99,7 +99,7 @@ where
         let record = move |failure: Option<&str>| {
             let Some(test) = current::test() else { return };
             let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
-            test.lane().tried(Polls { call, location: at, first: looks, last: looks, begun, ended, failure });
+            test.lane().tried(AttemptSeries { call, location: at, first: looks, last: looks, begun, ended, failure });
         };
         let Some(seen) = io_thread::within(deadline, look()).await else {
             record(Some(UNFINISHED));

@@ -18,10 +18,11 @@ use crate::control::boot::{self, Start};
 use crate::faults::network::ScopeNetwork;
 use crate::faults::session::OnLost;
 use crate::options::StartOptions;
-use crate::options::loan::Loans;
 use crate::output::transcript::{Show, Transcript};
 use crate::process::client::leader_of_run;
 use crate::resources::Resources;
+use crate::state::handle::Membership;
+use crate::state::loan::Loans;
 use crate::state::scoped_names::ScopedNames;
 use crate::verdicts::incidents::Incidents;
 use crate::verdicts::observation::Consumers;
@@ -148,11 +149,11 @@ impl Scope {
         self.0.listener.is_some()
     }
 
-    pub fn start(&self, options: StartOptions, linked: bool) -> Start {
+    pub fn start(&self, options: StartOptions, membership: Membership) -> Start {
         if let Err(error) = self.check(Operation::Start) {
             return Start::failed(error);
         }
-        let (start, peers) = (boot::start(options, Arc::new(self.clone()), linked), Arc::clone(&self.0.peers));
+        let (start, peers) = (boot::start(options, Arc::new(self.clone()), membership), Arc::clone(&self.0.peers));
         stop_order::timed(start, move |peer, span| peers.record_start(peer, span))
     }
 

@@ -11,7 +11,7 @@ use peer_base::util::timeouts::CALL;
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 
-use super::current::{self, start_link};
+use super::current;
 use super::handle::Scope;
 use crate::control::boot::Start;
 use crate::control::peer::Peer;
@@ -152,11 +152,15 @@ impl IntoIterator for Nodes {
 
 /// Implements `ct_peer!`: starts a linked peer, named after the function at `path` unless `options` set a name.
 pub fn ct_peer(path: &str, options: impl Into<StartOptions>) -> Start {
-    let mut options = options.into();
+    ct_peer_labelled(path, options.into(), None)
+}
+
+/// Like [`ct_peer`]. `label` is the name that the test's source code uses for the peer.
+pub fn ct_peer_labelled(path: &str, mut options: StartOptions, label: Option<String>) -> Start {
     if options.name.is_none() {
         options.name = Some(ct_peer_name(path));
     }
-    start_link(options)
+    current::start_labelled(options, label.map(Into::into))
 }
 
 /// Implements `ct_peer_name!()`: returns a peer name derived from the function at `path`. If that function is not part

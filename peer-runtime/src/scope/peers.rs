@@ -10,9 +10,9 @@ use tokio::sync::watch;
 use super::end::stop_order::Span;
 use crate::control::peer::Peer;
 use crate::hosts::HostLease;
-use crate::options::loan::Loan;
 use crate::snapshot::Snapshot;
 use crate::state::incarnation::Incarnation;
+use crate::state::loan::Loan;
 
 /// The maximum number of down peers that are remembered for a report.
 const REMEMBERED: usize = 64;
@@ -152,7 +152,7 @@ impl Peers {
     pub(super) fn spare_loans(&self) -> Vec<(Arc<str>, Loan)> {
         let spare = |entry: &mut PeerEntry| {
             let identity = &entry.peer.current().identity;
-            let loan = identity.loan().filter(|loan| loan.has_thread() || entry.is_held())?;
+            let loan = identity.loan.clone().filter(|loan| loan.has_thread() || entry.is_held())?;
             entry.survives = true;
             Some((Arc::clone(&identity.name), loan))
         };

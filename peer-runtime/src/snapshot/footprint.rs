@@ -40,7 +40,7 @@ impl Footprint {
     pub(crate) fn of(peer: &Incarnation, state: PeerState) -> Self {
         let mut directory = std::env::current_dir().unwrap_or_default();
         directory.extend(&peer.identity.options.current_dir);
-        let values = peer.identity.options.env.iter().filter_map(|(_, value)| match value {
+        let values = peer.identity.options.given.env.iter().filter_map(|(_, value)| match value {
             EnvValue::Set(value) => Some(value),
             EnvValue::Remove => None,
         });
@@ -56,13 +56,13 @@ impl Footprint {
                 .map(PathBuf::from)
                 .filter(|path| path.is_file())
                 .any(is_built),
-            shares_output: !peer.identity.options.relays_console(),
+            shares_output: !peer.identity.options.given.relays_console(),
             far: peer.identity.host_lease().zip(peer.identity.directory.as_ref().map(PathBuf::from)),
             state,
             since: SystemTime::now() - peer.identity.since.elapsed() - FILE_TIME,
             program: peer.identity.command_line.first().map(PathBuf::from).unwrap_or_default(),
             named: words.map(|word| directory.join(word.split_once('=').map_or(word, |(_, value)| value))).collect(),
-            files: peer.identity.options.files.clone(),
+            files: peer.identity.options.given.files.clone(),
             directory,
         }
     }

@@ -22,7 +22,7 @@ impl Snapshot {
         let ready = self.peer.history.first_ready.lock().filter(|_| !self.peer.identity.is_tool());
         Standing {
             absence,
-            role: nickname::role(&self.peer.identity.options),
+            role: nickname::role(&self.peer.identity.options.given),
             ready_at: ready.map(|at| at.saturating_duration_since(since)).unwrap_or_default(),
             ip: Some(address::ip(&self.peer)),
             ports: self.ports(),
@@ -34,7 +34,7 @@ impl Snapshot {
 
     /// Returns the port to which the peer's readiness condition connects.
     pub fn probed_port(&self) -> Option<u16> {
-        match &self.peer.identity.options.ready.as_ref()?.0 {
+        match &self.peer.identity.options.given.ready.as_ref()?.0 {
             ReadyCondition::Tcp(address) => Some(address.port()),
             ReadyCondition::Http(url, _) => url.request.as_ref().ok().map(|request| request.port),
             _ => None,
@@ -44,8 +44,13 @@ impl Snapshot {
     /// The named ports, and that of the readiness condition.
     pub fn ports(&self) -> Vec<Port> {
         let options = &self.peer.identity.options;
-        let mut all: Vec<_> =
-            options.ports.0.iter().map(|(name, number)| Port { number: *number, name: Some(name.clone()) }).collect();
+        let mut all: Vec<_> = options
+            .given
+            .ports
+            .0
+            .iter()
+            .map(|(name, number)| Port { number: *number, name: Some(name.clone()) })
+            .collect();
         let probed = self.probed_port();
         all.extend(
             probed.filter(|number| all.iter().all(|it| it.number != *number)).map(|number| Port { number, name: None }),

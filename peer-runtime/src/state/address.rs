@@ -8,11 +8,12 @@ use peer_node::diag::error::{Error, ErrorKind};
 
 use super::incarnation::Incarnation;
 use crate::hosts::HostConnection;
-use crate::options::{Exec, ReadyCondition, Server, StartOptions, abstract_name, peer_ip};
+use crate::options::resolved::Resolved;
+use crate::options::{Exec, ReadyCondition, Server, abstract_name, peer_ip};
 
 pub(crate) fn ip(peer: &Incarnation) -> IpAddr {
     // The error can be ignored here, because an invalid address has already made the start of the peer fail.
-    let chosen = peer_ip::of_peer(&peer.identity.options).ok().flatten();
+    let chosen = peer_ip::of_peer(&peer.identity.options.given).ok().flatten();
     chosen.or_else(|| Some(peer.process.host_address()?.ip)).unwrap_or_else(ip::own)
 }
 
@@ -66,13 +67,13 @@ pub(crate) fn loopback_hint(peer: &Incarnation) -> Option<String> {
 
 /// Returns the condition of the option `ready`. For a peer on another host or in a network, 127.0.0.1 in the condition
 /// is replaced with the peer's address.
-pub(crate) fn for_readiness(options: &StartOptions, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
-    let ready = options.ready.clone().unwrap_or_default();
+pub(crate) fn for_readiness(options: &Resolved, host: Option<&HostConnection>) -> Result<ReadyCondition, Error> {
+    let ready = options.given.ready.clone().unwrap_or_default();
     let refuse = |problem| {
         Error::option("ready", &ready, problem)
             .hint("use `Ready::Line`, or a `Ready::Probe`, which runs where the peer runs")
     };
-    let chosen = peer_ip::of_peer(options).ok().flatten();
+    let chosen = peer_ip::of_peer(&options.given).ok().flatten();
     // Returns the address of the peer, or `None` if the peer uses the network of this machine.
     let elsewhere = || match (options.endpoint(), host.map(HostConnection::host_address)) {
         (Some(endpoint), _) => Ok(Some(endpoint.ip())),

@@ -14,6 +14,7 @@ use peer_node::diag::error::Error;
 use tokio::sync::Notify;
 
 use super::incarnation::Incarnation;
+use super::loan::Loan;
 use super::own_files::Copied;
 use super::scoped_names::ScopedNames;
 use crate::faults::clock::ClockDevice;
@@ -21,6 +22,7 @@ use crate::faults::device::Device;
 use crate::hosts::location::HostLocation;
 use crate::options::StartOptions;
 use crate::options::kind::PeerKind;
+use crate::options::resolved::Resolved;
 use crate::output::journal::Journal;
 use crate::process::client::SpawnRequest;
 use crate::resources::Resources;
@@ -36,7 +38,7 @@ pub trait Adopter: Owner {
     fn until_ended(&self) -> Pin<Box<dyn Future<Output = ()> + Send>>;
 
     /// Assigns an endpoint to the peer if the scope has a network, and rejects options that do not work in a network.
-    fn place(&self, options: &mut StartOptions) -> Result<(), Error>;
+    fn place(&self, options: &mut StartOptions, label: Option<&Arc<str>>) -> Result<(), Error>;
 
     fn owned(&self) -> Arc<Resources>;
 
@@ -61,6 +63,16 @@ pub trait Adopter: Owner {
     fn adopt(&self, peer: &Arc<Handle>, linked: bool) -> Result<(), Error>;
 }
 
+/// How a new peer belongs to its owner.
+#[derive(Default)]
+pub struct Membership {
+    pub linked: bool,
+    /// The name that the test's source code uses for the peer.
+    pub label: Option<Arc<str>>,
+    /// Set if the thread that starts the peer may be working for another test.
+    pub loan: Option<Loan>,
+}
+
 /// What is needed to start a peer, and to restart it.
 #[derive(Clone)]
 pub(crate) struct LaunchSpec {
@@ -71,19 +83,14 @@ pub(crate) struct LaunchSpec {
     /// The host on which the peer runs, or `None` for this machine.
     pub(crate) location: Option<HostLocation>,
     pub(crate) kind: PeerKind,
-    /// The options that the user has set. Reports list these.
-    pub(crate) given: Arc<StartOptions>,
-    /// The options `given`, plus the name, host and endpoint that were assigned to the peer. Starting with these
-    /// options creates the same peer again.
-    pub(crate) repeatable: Arc<StartOptions>,
-    /// The options in effect, including all values derived during the start, such as the path of `own_dir`.
-    pub(crate) options: Arc<StartOptions>,
+    pub(crate) options: Arc<Resolved>,
     pub(crate) request: Arc<SpawnRequest>,
     /// The origin's working directory when the peer was first started.
     pub(crate) directory: Option<Arc<Path>>,
     pub(crate) command_line: Arc<[OsString]>,
     pub(crate) owner: Arc<dyn Adopter>,
     pub(crate) linked: bool,
+    pub(crate) loan: Option<Loan>,
     pub(crate) disk: Option<Arc<dyn Device>>,
     pub(crate) clock: Option<Arc<dyn ClockDevice>>,
     pub(crate) copied: Arc<Mutex<Copied>>,

@@ -10,10 +10,12 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_base::util::timeouts::HALT;
 
+use super::loan::Loan;
 use super::nickname;
 use crate::hosts::HostLease;
+use crate::options::Shutdown;
 use crate::options::kind::PeerKind;
-use crate::options::{Shutdown, StartOptions};
+use crate::options::resolved::Resolved;
 
 /// With `Shutdown::Close`, how long a node may take to exit after its connection is closed, before it is killed.
 const EXIT_AFTER_CLOSE: Duration = Duration::from_secs(5);
@@ -24,10 +26,8 @@ pub struct Identity {
     /// The expression by which the test's source code refers to the peer, such as `nodes[1]`.
     pub(crate) label: Option<Arc<str>>,
     pub(crate) kind: PeerKind,
-    /// The options in effect.
-    pub(crate) options: Arc<StartOptions>,
-    /// The options that the user has set.
-    pub(crate) given: Arc<StartOptions>,
+    pub(crate) options: Arc<Resolved>,
+    pub(crate) loan: Option<Loan>,
     pub(crate) command_line: Arc<[OsString]>,
     /// The path of the peer's own directory on the peer's host.
     pub(crate) directory: Option<OsString>,
@@ -41,10 +41,6 @@ pub struct Identity {
 }
 
 impl Identity {
-    pub(crate) fn loan(&self) -> Option<crate::options::loan::Loan> {
-        self.options.loan.clone()
-    }
-
     pub(crate) fn is_tool(&self) -> bool {
         self.kind == PeerKind::Tool
     }
@@ -54,7 +50,7 @@ impl Identity {
     }
 
     pub(crate) fn nickname(&self) -> String {
-        nickname::of(&self.name, &self.options)
+        nickname::of(&self.name, &self.options.given)
     }
 
     pub(crate) fn node(&self) -> String {
@@ -72,7 +68,7 @@ impl Identity {
 
     /// How long a stop may take before the process is killed.
     pub(crate) fn grace(&self) -> Duration {
-        setting::extended(match self.options.shutdown {
+        setting::extended(match self.options.given.shutdown {
             Shutdown::Close => EXIT_AFTER_CLOSE,
             Shutdown::Halt => HALT,
             // This limit is an assertion of the test.

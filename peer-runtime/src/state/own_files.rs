@@ -12,7 +12,7 @@ use peer_node::diag::error::Error;
 
 use super::boot_failure::BootFailure;
 use crate::hosts::HostConnection;
-use crate::options::StartOptions;
+use crate::options::resolved::Resolved;
 use crate::resources::planted;
 use crate::util::files::{self, CopiedFile, Listing, Placed};
 
@@ -26,7 +26,7 @@ pub(crate) struct Copied {
     /// this record obsolete.
     host: Weak<HostConnection>,
     /// The options that the last copy used.
-    options: Weak<StartOptions>,
+    options: Weak<Resolved>,
     /// The copied files, by their path relative to the peer's directory. If one of them is missing, the peer has
     /// deleted it.
     paths: HashMap<PathBuf, FileSource>,
@@ -53,23 +53,23 @@ pub(crate) struct KeptFiles {
     pub(crate) outdated: Option<PathBuf>,
 }
 
-pub(crate) fn list(options: &StartOptions) -> Result<Listing, Error> {
-    files::list(&options.files).map_err(|error| invalid(options, &error))
+pub(crate) fn list(options: &Resolved) -> Result<Listing, Error> {
+    files::list(&options.given.files).map_err(|error| invalid(options, &error))
 }
 
-fn invalid(options: &StartOptions, error: &io::Error) -> Error {
-    Error::option("files", format!("{:?}", options.files), error)
+fn invalid(options: &Resolved, error: &io::Error) -> Error {
+    Error::option("files", format!("{:?}", options.given.files), error)
 }
 
 /// Copies the files, unless an earlier start with the same options has already copied them. Returns what was
 /// skipped. Runs on the I/O thread.
 pub(crate) async fn copy(
-    options: &Arc<StartOptions>,
+    options: &Arc<Resolved>,
     copied: &Mutex<Copied>,
     host: Option<&Arc<HostConnection>>,
     directory: Option<&Path>,
 ) -> Result<Option<KeptFiles>, Error> {
-    let Some(directory) = directory.filter(|_| !options.files.is_empty()) else { return Ok(None) };
+    let Some(directory) = directory.filter(|_| !options.given.files.is_empty()) else { return Ok(None) };
     let is_first = copied.lock().options.strong_count() == 0;
     let (files, left_out) = {
         let (mut copied, host) = (copied.lock(), host.map(Arc::downgrade).unwrap_or_default());
@@ -89,9 +89,9 @@ pub(crate) async fn copy(
         }
         None => {
             let (files, directory) = (Arc::clone(&files), directory.to_owned());
-            let (all, target) = (options.files.clone(), directory.clone());
+            let (all, target) = (options.given.files.clone(), directory.clone());
             // A restart does not bring back the directories that the peer has removed.
-            let sources = if is_first { options.files.clone() } else { Vec::new() };
+            let sources = if is_first { options.given.files.clone() } else { Vec::new() };
             let copy =
                 move || files::copy_directories(&sources, &directory).and_then(|()| files::copy(&files, &directory));
             let copy = move || planted::check_copy(&all, &target).and_then(|()| copy());

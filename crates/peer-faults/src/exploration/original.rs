@@ -1,13 +1,12 @@
 //! The node that ran the workload, as the checks use it.
 
-use std::ffi::OsStr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use peer_base::util::name::random_name;
-use peer_runtime::options::{EnvValue, StartOptions};
+use peer_runtime::options::{StartOptions, is_server, mentions};
 use peer_runtime::resources::is_annex;
 
 pub(super) struct Original {
@@ -33,8 +32,7 @@ impl Original {
         let directory = given.canonicalize()?;
         let is_exclusive = is_serial || is_server(options) || mentions(options, given) || mentions(options, &directory);
         // The crash state has the files already, unless the workload has deleted them.
-        let mut options = options.clone();
-        options.files.clear();
+        let options = options.clone().files(Vec::<PathBuf>::new());
         Ok(Self { options, directory, is_exclusive, is_serial: AtomicBool::new(false) })
     }
 
@@ -97,15 +95,4 @@ fn vacate(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
     }
-}
-
-/// Whether the process may listen on a fixed address, or read a configuration file that names its directory.
-fn is_server(options: &StartOptions) -> bool {
-    options.ready.is_some() || options.exec.is_some() || options.is_erlang() || !options.ports.0.is_empty()
-}
-
-fn mentions(options: &StartOptions, directory: &Path) -> bool {
-    let has_it = |text: &OsStr| text.to_string_lossy().contains(&*directory.to_string_lossy());
-    options.program.iter().flat_map(|program| &program.args).chain(&options.args).any(|argument| has_it(argument))
-        || options.env.iter().any(|(_, value)| matches!(value, EnvValue::Set(value) if has_it(value)))
 }

@@ -9,6 +9,7 @@ use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_runtime::control::boot::Start;
 use peer_runtime::options::StartOptions;
 use peer_runtime::scope::Scope;
+use peer_runtime::state::handle::Membership;
 
 use super::original::Original;
 
@@ -78,8 +79,8 @@ impl<T> CrashState<T> {
     pub fn start_with(&self, options: impl Into<StartOptions>) -> Start {
         let mut options = options.into().name(&self.site.name).disk(true);
         options.network.get_or_insert(None);
-        options.label = Some("recovery".into());
-        let (site, start) = (Arc::clone(&self.site), self.site.scope.start(options, true));
+        let membership = Membership { linked: true, label: Some("recovery".into()), loan: None };
+        let (site, start) = (Arc::clone(&self.site), self.site.scope.start(options, membership));
         Start::new(async move {
             site.is_used.store(true, Ordering::Relaxed);
             start.await

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, setting};
 use peer_node::diag::error::{Error, ErrorKind};
-use peer_runtime::options::StartOptions;
+use peer_runtime::options::resolved::Resolved;
 use peer_runtime::process::client::{self, Output, Process, SpawnRequest, Spawned, Stdin};
 use peer_runtime::process::launch;
 use peer_switch::network::{Network, redirect_process, unblocked};
@@ -26,7 +26,7 @@ pub(crate) async fn start(
     redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
     let chosen = setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
     let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
-    let node = launch::request(&StartOptions::new())?;
+    let node = launch::request(&Resolved::default())?;
     let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };
     let spawned = io_thread::run(client::spawn(request, None)).await;
     let Spawned { process, stdin, console, .. } =

@@ -18,10 +18,10 @@ use std::time::Instant;
 use peer_base::diag::libraries::language::INITIALIZES_STATIC;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads::{self, Prologue};
-use peer_runtime::options::loan::Lifetime;
 use peer_runtime::os;
 use peer_runtime::os::functions::{callers, name_contains};
 use peer_runtime::scope::{self, Scope};
+use peer_runtime::state::loan::Lifetime;
 use tokio::sync::watch;
 
 use super::running::PlainTest;

@@ -5,7 +5,7 @@ use std::task::{Context, Waker};
 
 use peer_report::problem::Problem;
 use peer_runtime::control::peer::Peer;
-use peer_runtime::scope::{Nodes, Scope, ct_peer};
+use peer_runtime::scope::{Nodes, Scope, ct_peer_labelled};
 use peer_runtime::state::handle::{AfterRestart, Handle};
 
 use crate::boots::{self, Boot, FirstError};
@@ -50,11 +50,11 @@ fn start_all(test: &Test, scope: &Scope) -> Result<Vec<Boot>, Problem> {
         if let Some(configure) = test.member_options {
             options = configure(options, member).map_err(|failure| returned(BodyError::of(failure)))?;
         }
-        options.label = Some(test.label(member.rank()).into());
+        let label = Some(test.label(member.rank()));
         if !test.versions.is_empty() {
             options = options.release(test.versions[member.rank() % test.versions.len()]);
         }
-        let mut boot = Boot::Pending(ct_peer(&test.whole_path(), options));
+        let mut boot = Boot::Pending(ct_peer_labelled(&test.whole_path(), options, label));
         // The first poll starts the boot. The method `nodes` later polls the boot to completion.
         boot.advance(&mut Context::from_waker(Waker::noop()));
         Ok(boot)

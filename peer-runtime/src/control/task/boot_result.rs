@@ -57,7 +57,9 @@ impl BootWaiter {
         match self {
             // The send fails if the `Start` future was dropped, which has also killed the peer.
             Self::Start { sender, .. } => drop(sender.send(outcome.map(drop))),
-            Self::Notify(notify) => notify.send(peer.identity.options.name.as_deref().unwrap_or_default(), outcome),
+            Self::Notify(notify) => {
+                notify.send(peer.identity.options.given.name.as_deref().unwrap_or_default(), outcome)
+            }
         }
     }
 }

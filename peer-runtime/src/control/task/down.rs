@@ -26,8 +26,8 @@ const AFTER_PROBE: Duration = Duration::from_millis(250);
 /// of the end as a failed start.
 pub(crate) fn bond(peer: &Incarnation, ending: &Ending, is_linked: bool, is_starting: bool) -> Bond {
     let (options, has_started) = (&peer.identity.options, peer.life.state() == PeerState::Running);
-    let is_graceful = matches!(options.shutdown, Shutdown::Graceful(_));
-    match options.peer_down {
+    let is_graceful = matches!(options.given.shutdown, Shutdown::Graceful(_));
+    match options.given.peer_down {
         _ if is_starting => Bond::Starting,
         _ if !is_linked => Bond::Unlinked,
         Some(PeerDown::Crash) if has_started => Bond::Fatal,
@@ -44,7 +44,7 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
     let (reason, incidents) = (ending.reason(), peer.owner.incidents());
     for child in peer.process.crashed_children() {
         let (node, reason) = (peer.identity.name.to_string(), Reason::Killed(child.signal));
-        incidents.add(Incident::Child { node, name: child.name, reason, crashes: peer.identity.options.crashes });
+        incidents.add(Incident::Child { node, name: child.name, reason, crashes: peer.identity.options.given.crashes });
     }
     let exit = verdict::is_incident(ending).then(|| Arc::new(record(peer, ending, at, bond)));
     if let Some(exit) = &exit {
@@ -54,7 +54,7 @@ pub(crate) fn publish(peer: &Incarnation, ending: Ending, at: Instant, bond: Bon
         incidents.add(Incident::Exit(Arc::clone(exit)));
     }
     let is_stopped = matches!(reason, Reason::Stopped | Reason::ScopeEnded);
-    let is_kept = !is_stopped && peer.identity.options.peer_down == Some(PeerDown::Continue);
+    let is_kept = !is_stopped && peer.identity.options.given.peer_down == Some(PeerDown::Continue);
     peer.history.add(ActivityKind::End, reason.to_string().into(), at);
     peer.life.publish(PeerState::Down(reason.clone()), is_kept);
     peer.console.printed.notify_waiters();
@@ -89,14 +89,18 @@ fn record(peer: &Incarnation, ending: &Ending, at: Instant, bond: Bond) -> Unexp
         ending: ending.clone(),
         explanation,
         at,
-        peer: Traits { bond, is_tool: peer.identity.kind == PeerKind::Tool, crashes: peer.identity.options.crashes },
+        peer: Traits {
+            bond,
+            is_tool: peer.identity.kind == PeerKind::Tool,
+            crashes: peer.identity.options.given.crashes,
+        },
         observations: Arc::clone(&peer.life.observations),
     }
 }
 
 /// Explains the exit of a server that finished just after its readiness probe had connected.
 fn used_up(peer: &Incarnation, ending: &Ending, at: Instant) -> Option<Explanation> {
-    let probe = match peer.identity.options.ready.as_ref()?.0 {
+    let probe = match peer.identity.options.given.ready.as_ref()?.0 {
         ReadyCondition::Tcp(_) => "Ready::Tcp",
         ReadyCondition::Unix(_) => "Ready::Unix",
         ReadyCondition::Http(..) => "Ready::Http",

@@ -44,7 +44,7 @@ pub(crate) async fn examine(peer: &Incarnation, ending: &Ending, is_watched: boo
 
 /// Notes the empty connection of the readiness probe, if the server's first error may be its reaction to that.
 fn mention_probe(peer: &Incarnation) {
-    let probe = match peer.identity.options.ready.as_ref().map(|ready| &ready.0) {
+    let probe = match peer.identity.options.given.ready.as_ref().map(|ready| &ready.0) {
         Some(ReadyCondition::Tcp(_)) => "Ready::Tcp",
         Some(ReadyCondition::Unix(_)) => "Ready::Unix",
         _ => return,

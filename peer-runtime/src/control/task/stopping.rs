@@ -18,7 +18,7 @@ const HABITS: [(&str, i32); 1] = [("nats-server", 1)];
 pub(super) fn usual_exits(identity: &Identity) -> Vec<Reason> {
     let runs = |program| identity.command_line.iter().any(|word| names(&word.to_string_lossy(), program));
     let habits = HABITS.into_iter().filter(|(program, _)| runs(*program)).map(|(_, status)| Reason::Exited(status));
-    let of_shutdown = match identity.options.shutdown {
+    let of_shutdown = match identity.options.given.shutdown {
         Shutdown::Signal(signal, _) => Some(deaths_by(signal)),
         // A node that loses its origin exits with status 1, or kills its whole process group.
         Shutdown::Close if identity.kind.dialect().is_some() => Some([Reason::Exited(1), KILLED]),
@@ -48,7 +48,7 @@ pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
         peer.process.signal(peer.identity.os_pid(), signal.number());
         true
     };
-    match (peer.identity.options.shutdown, peer.identity.kind.dialect()) {
+    match (peer.identity.options.given.shutdown, peer.identity.kind.dialect()) {
         (Shutdown::Close, _) => {
             peer.link.outbox.close();
             true

@@ -179,16 +179,9 @@ mod tests {
 
     fn base(args: &[&str], env: &[(&str, &str)]) -> SpawnRequest {
         SpawnRequest {
-            program: "erl".into(),
-            arg0: None,
-            args: args.iter().map(OsString::from).collect(),
             env: env.iter().map(|(name, value)| (name.into(), EnvValue::Set(value.into()))).collect(),
-            current_dir: None,
             stdin: Stdin::Pipe,
-            output: Output::Separate,
-            namespaces: Vec::new(),
-            intercept: None,
-            user: None,
+            ..SpawnRequest::new("erl", args.iter().map(OsString::from).collect())
         }
     }
 

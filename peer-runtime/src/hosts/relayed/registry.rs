@@ -12,7 +12,8 @@ use tokio::sync::OnceCell;
 
 use super::connection::HostConnection;
 use crate::hosts::failure::HostFailure;
-use crate::options::{Host, Launcher, StartOptions};
+use crate::options::resolved::Resolved;
+use crate::options::{Host, Launcher};
 use crate::os::ProcessHandle;
 use crate::process::client::{self, SpawnRequest, Spawned};
 use crate::util::files::FetchedFile;
@@ -31,7 +32,7 @@ struct Key {
 
 impl Key {
     /// Returns the connection key for a peer, or `None` if the peer runs on this machine.
-    fn of(options: &Arc<StartOptions>) -> Option<Self> {
+    fn of(options: &Resolved) -> Option<Self> {
         let host = options.on.clone()?;
         let peer = host.is_per_peer().then_some(options.serial);
         Some(Self { host, peer })
@@ -45,10 +46,7 @@ static OWNER: AtomicU32 = AtomicU32::new(0);
 
 /// Returns the connection to the host of the peer `name`, and connects first if necessary. Returns `None` if the peer
 /// runs on this machine. Call it on the I/O thread.
-pub(crate) async fn connect(
-    name: &str,
-    options: &Arc<StartOptions>,
-) -> Result<Option<Arc<HostConnection>>, HostFailure> {
+pub(crate) async fn connect(name: &str, options: &Resolved) -> Result<Option<Arc<HostConnection>>, HostFailure> {
     let Some(key) = Key::of(options) else { return Ok(None) };
     let host = &key.host.clone();
     OWNER.store(std::process::id(), Ordering::Relaxed);
@@ -91,7 +89,7 @@ fn existing(key: &Key) -> Option<Arc<HostConnection>> {
 }
 
 /// Spawns a process on the same host as the peer with these options, which may be this machine.
-pub(crate) async fn spawn_beside(options: &Arc<StartOptions>, request: SpawnRequest) -> io::Result<Spawned> {
+pub(crate) async fn spawn_beside(options: &Resolved, request: SpawnRequest) -> io::Result<Spawned> {
     match Key::of(options) {
         Some(key) => {
             let connection = existing(&key).ok_or(io::ErrorKind::NotConnected)?;
@@ -128,7 +126,7 @@ pub struct HostLease {
 
 impl HostLease {
     /// Returns the `HostLease` of the peer with these options, or `None` if the peer runs on this machine.
-    pub(crate) fn of(options: &Arc<StartOptions>) -> Option<Self> {
+    pub(crate) fn of(options: &Resolved) -> Option<Self> {
         Some(Self { key: Key::of(options)?, has_own_dir: options.own_dir })
     }
 

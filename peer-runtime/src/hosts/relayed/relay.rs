@@ -246,18 +246,7 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     let stdin = if has_input { Stdin::Pipe } else { Stdin::Null };
     let output = if has_frames { Output::Separate } else { Output::Console };
     let (program, current_dir) = (program.into(), current_dir.map(Into::into));
-    Ok(SpawnRequest {
-        program,
-        arg0,
-        args,
-        env,
-        current_dir,
-        stdin,
-        output,
-        intercept: None,
-        user: None,
-        namespaces: Vec::new(),
-    })
+    Ok(SpawnRequest { arg0, env, current_dir, stdin, output, ..SpawnRequest::new(program, args) })
 }
 
 fn failure(error: &io::Error) -> FarSpawnFailure {

@@ -12,7 +12,7 @@ use tokio::io::unix::AsyncFd;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::{portable, trunk};
-use crate::options::StartOptions;
+use crate::options::resolved::Resolved;
 use crate::os::loader::{EXECUTABLE, PORTABLE};
 use crate::os::{self, processes};
 use crate::process::client::{self, Output, SpawnRequest, Spawned, Stdin};
@@ -73,7 +73,7 @@ impl Upload {
 /// Compresses `content` with the `zstd` program, or returns `None` if this machine lacks it. The zstd library is not
 /// used because it would add a C compilation to every build.
 async fn compress(content: &[u8]) -> Option<Vec<u8>> {
-    let request = launch::beside(&("zstd", ["-1"]).into(), &StartOptions::new());
+    let request = launch::beside(&("zstd", ["-1"]).into(), &Resolved::default());
     let spawned = client::spawn(SpawnRequest { stdin: Stdin::Pipe, output: Output::Separate, ..request }, None).await;
     let Spawned { process, stdin, frames, .. } = spawned.ok()?;
     let (input, output) = (os::watch(stdin, Interest::WRITABLE).ok()?, Reader::new(frames?).ok()?);

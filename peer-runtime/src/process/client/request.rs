@@ -58,6 +58,13 @@ pub struct SpawnRequest {
 }
 
 impl SpawnRequest {
+    /// A request without input and with separate outputs, in the environment and the directory of this process.
+    pub(crate) fn new(program: impl Into<PathBuf>, args: Vec<OsString>) -> Self {
+        let (arg0, env, current_dir, namespaces, intercept, user) = Default::default();
+        let (program, stdin, output) = (program.into(), Stdin::Null, Output::Separate);
+        Self { program, arg0, args, env, current_dir, stdin, output, namespaces, intercept, user }
+    }
+
     /// Returns the value that an environment variable will have in the new process. `inherited` is its value in the
     /// parent.
     pub(crate) fn variable(&self, name: &str, inherited: Option<OsString>) -> Option<OsString> {

@@ -12,8 +12,9 @@ use peer_base::util::timeouts::Deadline;
 use super::survivors;
 use crate::control::boot::Start;
 use crate::options::StartOptions;
-use crate::options::loan::Loan;
 use crate::scope::handle::Scope;
+use crate::state::handle::Membership;
+use crate::state::loan::Loan;
 
 /// How long an ending test waits for its threads to exit. A time-out attribute does not join its thread, which is
 /// therefore still exiting.
@@ -29,8 +30,8 @@ impl Scope {
     }
 
     /// Starts a linked peer.
-    pub(crate) fn start_on_loan(&self, options: StartOptions, loan: Option<Loan>) -> Start {
-        let start = self.start(StartOptions { loan: loan.clone(), ..options }, true);
+    pub(crate) fn start_on_loan(&self, options: StartOptions, label: Option<Arc<str>>, loan: Option<Loan>) -> Start {
+        let start = self.start(options, Membership { linked: true, label, loan: loan.clone() });
         if loan.is_none() {
             return start;
         }

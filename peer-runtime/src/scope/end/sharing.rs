@@ -72,7 +72,7 @@ impl Scope {
         self.incidents().share(since, |node, earlier| {
             let mut all = peers.iter().filter(|peer| peer.is_linked).map(|peer| &peer.current.identity);
             let linked = all.find(|peer| Some(&*peer.name) == node);
-            let is_private = is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan().is_none()));
+            let is_private = is_running && (node.is_none() || linked.is_some_and(|peer| peer.loan.is_none()));
             let may_be_own = !self.is_test() && linked.is_some_and(|peer| peer.since >= since);
             let policy = Policy { is_strict: user.policy.is_strict && may_be_own, ..user.policy.inherited() };
             (!is_private && counts(earlier)).then(|| Sharer { policy, ..user.clone() })

@@ -1,0 +1,128 @@
+//! The options of one peer, with the values that its start has derived from them.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use peer_node::diag::error::Error;
+
+use super::user::Account;
+use super::{Connection, Endpoint, EnvValue, Erlang, Exec, Host, StartOptions};
+
+/// The options in effect. Read an option from `given` only if this type has no field for it.
+#[derive(Debug, Default)]
+pub struct Resolved {
+    /// The user's options, plus the name, host and endpoint that were assigned to the peer. A start with these options
+    /// creates the same peer again.
+    pub(crate) given: StartOptions,
+    /// The option `on`, before a host was assigned.
+    written_host: Option<Host>,
+    /// Whether the user has set the option `network`.
+    has_written_network: bool,
+    /// `None` for this machine.
+    pub(crate) on: Option<Host>,
+    pub(crate) connection: Connection,
+    /// With the program that was built for the option `release`.
+    pub(crate) exec: Option<Exec>,
+    /// With the installation that the option `release` selects.
+    pub(crate) erlang: Option<Erlang>,
+    pub(crate) own_dir: bool,
+    /// On this machine, an absolute path, which may be that of `own_dir`.
+    pub(crate) current_dir: Option<PathBuf>,
+    /// The directory of `own_tmp`.
+    pub(crate) tmp_dir: Option<PathBuf>,
+    /// `None` for the user of this process.
+    pub(crate) account: Option<Account>,
+    /// Unique among the peers of this process, and kept across restarts.
+    pub(crate) serial: u64,
+}
+
+impl Resolved {
+    /// `completed` is `written` with the implied options, a name, a host and an endpoint, and must be valid.
+    pub(crate) fn new(written: StartOptions, completed: StartOptions) -> Result<Self, Error> {
+        let account = account(&completed)?;
+        let StartOptions { name, network, on, mut connection, exec, mut erlang, own_dir, mut current_dir, .. } =
+            completed;
+        if let (Some(erlang), Some(release)) = (&mut erlang, &written.release) {
+            erlang.select(release)?;
+        }
+        if on.is_some() {
+            // All traffic goes through the connection to the host, so the option `connection` does not apply.
+            connection = Connection::StandardIo;
+        } else if let Some(dir) = &mut current_dir {
+            // The origin may change its own directory before a restart.
+            *dir =
+                std::path::absolute(&dir).map_err(|error| Error::option("current_dir", format!("{dir:?}"), error))?;
+        }
+        let (written_host, has_written_network) = (written.on.clone(), written.network.is_some());
+        let given =
+            StartOptions { name, network, on: on.clone().or(written.on), current_dir: current_dir.clone(), ..written };
+        Ok(Self {
+            given,
+            written_host,
+            has_written_network,
+            on,
+            connection,
+            exec,
+            erlang,
+            own_dir,
+            current_dir,
+            tmp_dir: None,
+            account,
+            serial: 0,
+        })
+    }
+
+    /// The options as the user has written them, without the name.
+    pub(crate) fn written(&self) -> StartOptions {
+        let network = self.given.network.filter(|_| self.has_written_network);
+        StartOptions { name: None, on: self.written_host.clone(), network, ..self.given.clone() }
+    }
+
+    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+        self.given.endpoint()
+    }
+
+    /// The ordered list of changes that turn the origin's environment into the peer's environment.
+    pub(crate) fn env_changes(&self) -> Vec<(OsString, EnvValue)> {
+        let inherited = self.given.clears_env.then(std::env::vars_os).into_iter().flatten();
+        let cleared = inherited.map(|(name, _)| (name, EnvValue::Remove));
+        let of_user = self.account.iter().filter(|_| !self.given.clears_env).flat_map(|account| &account.variables);
+        let of_user = of_user.map(|(name, value)| (name.into(), EnvValue::Set(value.clone())));
+        let tmp = self.tmp_dir.iter().map(|path| ("TMPDIR".into(), EnvValue::Set(path.into())));
+        cleared.chain(of_user).chain(self.given.env.iter().cloned()).chain(tmp).collect()
+    }
+
+    /// The ids of the peer, if they differ from those of this process.
+    pub(crate) fn credentials(&self) -> Option<&crate::os::Credentials> {
+        self.account.as_ref().map(|account| &account.credentials)
+    }
+}
+
+/// Looks up the option `user`, and checks that this process can manage such a peer.
+fn account(options: &StartOptions) -> Result<Option<Account>, Error> {
+    let Some(user) = &options.user else { return Ok(None) };
+    let account = user.account()?;
+    if account.is_some() && options.clock {
+        user.require("SYS_PTRACE", "with `clock`, it")?;
+    }
+    if account.is_some() && options.endpoint().is_some() {
+        let hint = "remove `user`: in a network, a peer does not run as root";
+        user.require("SYS_ADMIN", "with `network`, it").map_err(|error| error.hint(hint))?;
+    }
+    Ok(account)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derived_values_stay_out_of_the_users_options() {
+        let written = StartOptions::new().connection(Connection::Tcp(0));
+        let completed = written.clone().name("db").on(Host::ssh("db1")).own_dir(true).network(None);
+        let resolved = Resolved::new(written, completed).unwrap();
+        assert!(resolved.own_dir && resolved.connection == Connection::StandardIo);
+        assert_eq!(resolved.written().to_string(), "{ connection: Tcp(0) }");
+        assert_eq!(resolved.given.to_string(), r#"{ name: "db", on: ssh:db1, network: None, connection: Tcp(0) }"#);
+    }
+}
