@@ -4,7 +4,6 @@
 //! It may use every subject except `scope`, which it sees only as the owner of a peer.
 
 pub mod boot;
-mod changed_options;
 pub(crate) mod clock;
 pub(crate) mod disk;
 pub(crate) mod lifecycle;

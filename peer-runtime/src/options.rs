@@ -24,6 +24,7 @@ mod notice;
 pub(crate) mod peer_ip;
 mod ready;
 pub mod resolved;
+pub(crate) mod restart;
 mod user;
 mod values;
 mod verify;

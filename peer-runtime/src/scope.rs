@@ -9,7 +9,7 @@ mod cargo_bin;
 mod current;
 mod end;
 mod events;
-pub mod eventually;
+mod eventually;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod handle;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]

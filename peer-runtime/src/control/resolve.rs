@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use peer_base::util::name::{self, Reservation};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 
-use super::{changed_options, surroundings};
+use super::surroundings;
 use crate::erlang;
 use crate::faults::table;
 use crate::hosts::location::HostLocation;
 use crate::hosts::placement;
 use crate::options::kind::PeerKind;
 use crate::options::resolved::Resolved;
-use crate::options::{Exec, StartOptions};
+use crate::options::{Exec, StartOptions, restart};
 use crate::process::client::SpawnRequest;
 use crate::process::{launch, release};
 use crate::state::handle::{Adopter, LaunchSpec, Membership};
@@ -76,7 +76,7 @@ pub(crate) async fn first(
 
 /// Builds the launch specification for a restart with changed options. `old` is the peer's previous specification.
 pub(crate) async fn changed(given: StartOptions, old: &LaunchSpec) -> Result<LaunchSpec, Error> {
-    let given = changed_options::inherit(given, &old.options)?;
+    let given = restart::inherit(given, &old.options)?;
     same_prefix(&given, &old.options.given)?;
     let (name, on, network) = (Some(old.name.to_string()), old.options.on.clone(), old.options.given.network);
     let mut options = StartOptions { name, on, network, ..given.clone() };
@@ -138,7 +138,7 @@ fn same_prefix(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
     }
     let value = new.exec.as_ref().map_or_else(|| "None".to_owned(), Exec::to_string);
     let old_host = old_host.map_or_else(|| "without such a prefix".to_owned(), |host| format!("behind `{host}`"));
-    Err(changed_options::cannot_change(
+    Err(restart::cannot_change(
         "exec",
         &value,
         &format!("a restart cannot change the host, and the peer runs {old_host}"),

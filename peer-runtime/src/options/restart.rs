@@ -5,8 +5,8 @@ use std::fmt::Debug;
 use peer_node::api::ip;
 use peer_node::diag::error::{Error, ErrorKind};
 
-use crate::options::resolved::Resolved;
-use crate::options::{Host, Launcher, StartOptions, peer_ip};
+use super::resolved::Resolved;
+use super::{Host, Launcher, StartOptions, peer_ip};
 
 /// Returns the options for a restart: `new`, plus the peer's original values of the options that persist across
 /// restarts.
