@@ -5,10 +5,12 @@
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod crashes;
+#[allow(missing_debug_implementations, reason = "not public API")]
+pub mod excerpt;
 pub(crate) mod journal;
 pub(crate) mod last_words;
 pub(crate) mod line;
 pub(crate) mod line_reader;
-mod lines;
+pub(crate) mod lines;
 pub(crate) mod tail;
 pub(crate) mod transcript;

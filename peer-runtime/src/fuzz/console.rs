@@ -1,10 +1,14 @@
 //! Fuzzes the splitting of a node's output into console lines. No line may be lost, and memory use must be bounded.
 
+use std::sync::Arc;
+
 use peer_base::diag::backtrace::users_location;
 use peer_node::diag::panic::Listed;
 
 use super::stream::{Cuts, checked};
 use crate::output::crashes::{Found, Reader};
+use crate::output::excerpt::Excerpt;
+use crate::output::journal::Source;
 use crate::output::tail::Tail;
 use crate::output::transcript::Transcript;
 
@@ -29,11 +33,12 @@ pub fn console(input: &[u8]) -> bool {
 /// Makes two nodes print the same text concurrently. The console splits long lines into pieces, so this checks that the
 /// pieces add up to the original line.
 fn check_lines(text: &[u8], longest: usize, mut cuts: Cuts) {
-    let console = Transcript::limited(longest, usize::MAX);
+    let console = Transcript::limited(Some(Arc::new(|_, _| {})), longest, usize::MAX);
+    let print = |node, bytes| console.printed(node, bytes, Excerpt::apart(Source::Console, bytes));
     let (mut one, mut other) = (text, text);
     while !one.is_empty() || !other.is_empty() {
-        console.printed("one", cuts.piece(&mut one));
-        console.printed("other", cuts.piece(&mut other));
+        print("one", cuts.piece(&mut one));
+        print("other", cuts.piece(&mut other));
         let unfinished = console.unfinished();
         assert!(unfinished <= 2 * 2 * longest, "room for {unfinished} bytes of unfinished lines");
     }

@@ -4,8 +4,7 @@
 //! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
 //! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
 //!
-//! The test's readers and the last lines in an error both come from the journal. The console of the scope separately
-//! keeps the lines of all its peers in their common order, for the timeline of a report.
+//! It is the only store of output: the test's readers, the last lines in an error and the report all read it.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -89,22 +88,16 @@ pub(crate) struct Journal {
 
 impl Default for Journal {
     fn default() -> Self {
-        let (segments, is_within_line, starts) = Default::default();
-        Self {
-            room: LIMIT,
-            file: None,
-            written: 0,
-            in_memory: 0,
-            segments,
-            is_within_line,
-            loss: None,
-            starts,
-            processes: 0,
-        }
+        Self::with_room(LIMIT)
     }
 }
 
 impl Journal {
+    pub(super) fn with_room(room: u64) -> Self {
+        let (segments, is_within_line, starts) = Default::default();
+        Self { room, file: None, written: 0, in_memory: 0, segments, is_within_line, loss: None, starts, processes: 0 }
+    }
+
     /// The position of the next record.
     pub(crate) fn end(&self) -> u64 {
         self.in_memory + (self.segments[0].records.len() + self.segments[1].records.len()) as u64
@@ -125,9 +118,14 @@ impl Journal {
         self.processes
     }
 
-    /// Returns the position at which the output of each process begins, followed by the end position of the journal.
-    pub(crate) fn bounds(&self) -> Vec<u64> {
-        self.starts.iter().copied().chain([self.end()]).collect()
+    /// Returns the position at which the output of each process before `end` begins, followed by `end`.
+    pub(crate) fn bounds(&self, end: u64) -> Vec<u64> {
+        self.starts.iter().copied().filter(|start| *start < end).chain([end]).collect()
+    }
+
+    /// Whether the next bytes of `source` continue a line.
+    pub(super) fn is_within_line(&self, source: Source) -> bool {
+        self.is_within_line.get(source as usize) == Some(&true)
     }
 
     /// Appends output. Returns a `Loss` if this call is the first to lose output.

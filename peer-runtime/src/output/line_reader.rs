@@ -1,73 +1,12 @@
 //! Reads the journal of a peer line by line.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use peer_base::util::mutex::Mutex;
 
 use super::journal::{Journal, Loss, Source};
 use super::line::Line;
-use super::lines;
-
-/// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
-const LONGEST: usize = 4 << 20;
-
-/// Assembles chunks of output into lines.
-#[derive(Clone, Debug)]
-pub(crate) struct Splitter {
-    /// The incomplete line of each source, with the time of its first byte.
-    unfinished: [Option<(Duration, Vec<u8>)>; 2],
-    /// For each source, whether the beginning of the current line was lost. Such a line is skipped.
-    is_cut: [bool; 2],
-    longest: usize,
-}
-
-impl Default for Splitter {
-    fn default() -> Self {
-        Self { unfinished: Default::default(), is_cut: [false; 2], longest: LONGEST }
-    }
-}
-
-impl Splitter {
-    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first byte arrived.
-    fn push(&mut self, source: Source, time: Duration, bytes: &[u8], found: &mut dyn FnMut(Vec<u8>, Duration)) {
-        let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
-        for part in lines::split(bytes) {
-            let is_complete = matches!(part, [.., b'\n']);
-            if *is_cut {
-                *is_cut = !is_complete;
-                continue;
-            }
-            let (begun, mut line) = unfinished.take().unwrap_or((time, Vec::new()));
-            line.extend_from_slice(part);
-            if !is_complete && line.len() <= self.longest {
-                *unfinished = Some((begun, line));
-                continue;
-            }
-            if !is_complete {
-                let rest = line.split_off(lines::complete_characters(&line));
-                *unfinished = (!rest.is_empty()).then_some((time, rest));
-            }
-            found(line, begun);
-        }
-    }
-
-    /// Consumes `bytes` without reporting any lines, and keeps only the incomplete last line.
-    pub(crate) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
-        // Check for a line break first, because `contains` is much faster than the search for its position below.
-        if bytes.contains(&b'\n') {
-            self.unfinished[source as usize] = None;
-            bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
-        }
-        self.push(source, time, bytes, &mut |_, _| {});
-    }
-
-    /// Removes and returns the incomplete lines.
-    fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
-        let lines = std::mem::take(&mut self.unfinished).into_iter().zip([false, true]);
-        lines.filter_map(|(line, is_stderr)| line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr)))
-    }
-}
+use super::lines::Splitter;
 
 /// The result of one step of a reader.
 pub(crate) enum Next {
@@ -101,7 +40,7 @@ impl LineReader {
         processes().try_for_each(|process| journal.lock().check(process))?;
         let mut all = Vec::new();
         for process in processes() {
-            let mut reader = Self::at(process.start, Splitter { longest: usize::MAX, ..Splitter::default() });
+            let mut reader = Self::at(process.start, Splitter::new(usize::MAX));
             while reader.position < process.end {
                 reader.read(journal, process.end)?;
                 all.extend(reader.lines.drain(..));
@@ -120,7 +59,8 @@ impl LineReader {
         if self.position < end {
             if let Err(loss) = self.read(journal, end) {
                 let (position, is_cut) = journal.lock().after_loss();
-                *self = Self::at(position, Splitter { is_cut, ..Splitter::default() });
+                *self = Self::at(position, Splitter::default());
+                self.splitter.is_cut = is_cut;
                 return Next::Lost(loss);
             }
             if self.position < end {

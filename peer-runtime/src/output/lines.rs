@@ -1,6 +1,90 @@
 //! Splits output into lines.
 
 use std::io::BufRead;
+use std::time::Duration;
+
+use super::journal::Source;
+use super::line::Line;
+
+/// Maximum line length in bytes for a `LineWait`. A longer line is delivered in pieces, to bound memory use.
+const LONGEST: usize = 4 << 20;
+
+/// Assembles chunks of output into lines.
+#[derive(Clone, Debug)]
+pub(crate) struct Splitter {
+    /// The incomplete line of each source, with the time of its first byte.
+    unfinished: [Option<(Duration, Vec<u8>)>; 2],
+    /// For each source, whether the beginning of the current line was lost. Such a line is skipped.
+    pub(super) is_cut: [bool; 2],
+    longest: usize,
+}
+
+impl Default for Splitter {
+    fn default() -> Self {
+        Self::new(LONGEST)
+    }
+}
+
+impl Splitter {
+    /// Lines of more than `longest` bytes, which must be at least 4, are cut into pieces between two characters.
+    pub(super) fn new(longest: usize) -> Self {
+        Self { unfinished: Default::default(), is_cut: [false; 2], longest }
+    }
+
+    /// The memory of the incomplete lines, in bytes.
+    #[cfg(any(test, fuzzing))]
+    pub(super) fn capacity(&self) -> usize {
+        self.unfinished.iter().flatten().map(|(_, line)| line.capacity()).sum()
+    }
+
+    /// Calls `found` for each line that `bytes` completes, with the time at which the line's first byte arrived.
+    pub(super) fn push(
+        &mut self,
+        source: Source,
+        time: Duration,
+        bytes: &[u8],
+        found: &mut dyn FnMut(Vec<u8>, Duration),
+    ) {
+        let (unfinished, is_cut) = (&mut self.unfinished[source as usize], &mut self.is_cut[source as usize]);
+        for mut part in split(bytes) {
+            let is_complete = matches!(part, [.., b'\n']);
+            if *is_cut {
+                *is_cut = !is_complete;
+                continue;
+            }
+            let (mut begun, mut line) = unfinished.take().unwrap_or((time, Vec::new()));
+            while line.len() + part.len() - usize::from(is_complete) > self.longest {
+                let (fitting, more) = part.split_at(self.longest - line.len());
+                line.extend_from_slice(fitting);
+                let rest = line.split_off(complete_characters(&line));
+                found(line, begun);
+                (begun, line, part) = (time, rest, more);
+            }
+            line.extend_from_slice(part);
+            if is_complete {
+                found(line, begun);
+            } else {
+                *unfinished = Some((begun, line));
+            }
+        }
+    }
+
+    /// Consumes `bytes` without reporting any lines, and keeps only the incomplete last line.
+    pub(crate) fn skip(&mut self, source: Source, time: Duration, mut bytes: &[u8]) {
+        // Check for a line break first, because `contains` is much faster than the search for its position below.
+        if bytes.contains(&b'\n') {
+            self.unfinished[source as usize] = None;
+            bytes = bytes.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+        }
+        self.push(source, time, bytes, &mut |_, _| {});
+    }
+
+    /// Removes and returns the incomplete lines.
+    pub(super) fn finish(&mut self) -> impl Iterator<Item = Line> + use<> {
+        let lines = std::mem::take(&mut self.unfinished).into_iter().zip([false, true]);
+        lines.filter_map(|(line, is_stderr)| line.map(|(begun, bytes)| Line::new(bytes, begun, is_stderr)))
+    }
+}
 
 /// The lines of `bytes`, each with its line break. The last one may have none.
 ///
@@ -21,4 +105,9 @@ pub(crate) fn complete_characters(bytes: &[u8]) -> usize {
     let begun = (1..=bytes.len().min(3)).find(|&n| bytes[bytes.len() - n] >= 0xC0);
     let cut = begun.filter(|&n| bytes[bytes.len() - n].leading_ones() as usize > n);
     bytes.len() - cut.unwrap_or(0)
+}
+
+/// The number of line breaks in `bytes`. Like [`split`], this is fast without optimization.
+pub(super) fn count(bytes: &[u8]) -> usize {
+    split(bytes).count() - usize::from(!matches!(bytes, [] | [.., b'\n']))
 }

@@ -1,66 +1,128 @@
-//! The console of a scope: the output of its peers, split into lines that each carry the peer's name.
+//! The transcript of a scope: the output of all its peers in its common order, with the origin's notes.
+//!
+//! It keeps only references into the journals of the peers, and makes the lines when a report asks for them.
 
 use std::collections::HashMap;
 use std::io::Write;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 use peer_base::util::name;
 use peer_node::node::extension::NOTE;
 use peer_report::facts::line::{Line, LineKind};
 
-use super::lines;
+use super::excerpt::Excerpt;
+use super::lines::{self, Splitter};
 use crate::util::bounded_log::BoundedLog;
+
+#[cfg(test)]
+mod tests;
 
 /// A callback that displays a console line immediately, and must not block. Its arguments are the node's label and the
 /// line.
 pub type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
-/// The memory limit, in bytes, for the output that a test keeps in case it fails.
+/// The memory limit, in bytes, for the lines of a report.
 const KEPT: usize = 16 << 20;
-/// The memory overhead of a logged line: its log entry, plus the allocator's overhead for two strings.
+/// The memory overhead of such a line: its structure, plus the allocator's overhead for two strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
 /// The maximum line length, in bytes. Longer lines are split into pieces of this size.
 const LONGEST: usize = 64 << 10;
 
 pub(crate) struct Transcript {
     since: Instant,
-    state: Mutex<ConsoleState>,
-    sink: Destination,
-    longest: usize,
+    state: Mutex<TranscriptState>,
+    destination: Destination,
 }
 
 enum Destination {
-    /// Standard error of this program.
+    /// Standard error of this program. Nothing is logged.
     Stderr,
-    /// A callback, for a test that displays its output live.
+    /// A callback, for a test that displays its output live, and the log.
     Show(Show),
-    /// The log, which the report of a failed test shows.
+    /// Only the log, which the report of a failed test shows.
     Log,
 }
 
-struct ConsoleState {
-    /// The unfinished last line of each node.
-    partial: HashMap<String, Vec<u8>>,
+struct TranscriptState {
+    /// Makes the lines that are displayed at once.
+    live: Splitters,
     /// The label of each node that has one.
     labels: HashMap<String, Arc<str>>,
-    log: BoundedLog<Line>,
-    /// Whether lines only go into the log, although the console is live.
+    log: BoundedLog<Logged>,
+    /// How many lines the log has received, including those that it has dropped.
+    lines: usize,
+    /// Whether lines only go into the log, although the transcript is live.
     is_muted: bool,
+}
+
+#[derive(Clone)]
+struct Logged {
+    at: Duration,
+    node: String,
+    is_shown: bool,
+    content: Content,
+    /// The number of lines that `content` completes.
+    lines: usize,
+}
+
+#[derive(Clone)]
+enum Content {
+    Output(Excerpt),
+    /// The output of the node has ended, so its incomplete line counts as a line.
+    End,
+    /// The output of all nodes has ended.
+    EndOfAll,
+    /// One line of the origin.
+    Remark(LineKind, String),
+}
+
+/// The incomplete lines of each node.
+struct Splitters {
+    of_nodes: HashMap<String, Splitter>,
+    longest: usize,
+}
+
+impl Splitters {
+    fn new(longest: usize) -> Self {
+        Self { of_nodes: HashMap::new(), longest }
+    }
+
+    /// Calls `found` with the node, the kind and the text of each line that `content` completes. `bytes` is its output.
+    fn push(&mut self, node: &str, content: &Content, bytes: &[u8], found: &mut dyn FnMut(&str, LineKind, &[u8])) {
+        let mut finish = |(node, mut splitter): (String, Splitter)| {
+            splitter.finish().for_each(|line| found(&node, LineKind::Output, line.bytes()));
+        };
+        match content {
+            Content::End => self.of_nodes.remove_entry(node).into_iter().for_each(&mut finish),
+            Content::EndOfAll => self.of_nodes.drain().for_each(&mut finish),
+            Content::Remark(kind, text) => found(node, *kind, text.as_bytes()),
+            Content::Output(stored) => self.of(node).push(stored.source, Duration::ZERO, bytes, &mut |line, _| {
+                found(node, LineKind::Output, line.strip_suffix(b"\n").unwrap_or(&line));
+            }),
+        }
+    }
+
+    fn of(&mut self, node: &str) -> &mut Splitter {
+        self.of_nodes.entry(node.to_owned()).or_insert_with(|| Splitter::new(self.longest))
+    }
 }
 
 impl Transcript {
     pub(crate) fn of_program() -> Self {
-        Self { sink: Destination::Stderr, ..Self::limited(LONGEST, KEPT) }
+        Self { destination: Destination::Stderr, ..Self::of_test(None) }
     }
 
-    /// Creates a console that splits lines after `longest` bytes (which must be at least 4), and keeps up to `kept`
-    /// bytes in its log.
-    pub(crate) fn limited(longest: usize, kept: usize) -> Self {
-        let (partial, labels) = Default::default();
-        let state = ConsoleState { partial, labels, log: BoundedLog::new(kept), is_muted: false };
-        Self { since: Instant::now(), state: Mutex::new(state), sink: Destination::Log, longest }
+    pub(crate) fn of_test(show: Option<Show>) -> Self {
+        Self::limited(show, LONGEST, KEPT)
+    }
+
+    /// Creates a transcript that splits lines after `longest` bytes, and gives a report up to `kept` bytes.
+    pub(crate) fn limited(show: Option<Show>, longest: usize, kept: usize) -> Self {
+        let (live, log) = (Splitters::new(longest), BoundedLog::new(kept));
+        let state = Mutex::new(TranscriptState { live, labels: HashMap::new(), log, lines: 0, is_muted: false });
+        Self { since: Instant::now(), state, destination: show.map_or(Destination::Log, Destination::Show) }
     }
 
     pub(crate) fn label(&self, node: &str, label: &Arc<str>) {
@@ -68,29 +130,8 @@ impl Transcript {
     }
 
     /// Appends output from `node`, and shows each line that is now complete.
-    pub(crate) fn printed(&self, node: &str, bytes: &[u8]) {
-        if bytes.is_empty() {
-            return;
-        }
-        let mut state = self.state.lock();
-        let mut line = state.partial.remove(node).unwrap_or_default();
-        for part in lines::split(bytes) {
-            let (mut text, is_complete) = part.strip_suffix(b"\n").map_or((part, false), |text| (text, true));
-            while let Some((fitting, more @ [_, ..])) = text.split_at_checked(self.longest - line.len()) {
-                line.extend_from_slice(fitting);
-                let rest = line.split_off(lines::complete_characters(&line));
-                self.show(&mut state, node, LineKind::Output, &line);
-                (line, text) = (rest, more);
-            }
-            line.extend_from_slice(text);
-            if is_complete {
-                self.show(&mut state, node, LineKind::Output, &line);
-                line.clear();
-            }
-        }
-        if !line.is_empty() {
-            state.partial.insert(node.to_owned(), line);
-        }
+    pub(crate) fn printed(&self, node: &str, bytes: &[u8], stored: Excerpt) {
+        self.add(&mut self.state.lock(), node, Content::Output(stored), bytes);
     }
 
     pub(crate) fn note(&self, node: &str, text: &str) {
@@ -104,19 +145,20 @@ impl Transcript {
     fn remark(&self, node: &str, kind: LineKind, text: &str) {
         // Do not prefix a note with this process's own name on standard error. If this process is a node, its origin
         // adds the name.
-        let node = if matches!(self.sink, Destination::Stderr) && node == name::own() { "" } else { node };
+        let node = if matches!(self.destination, Destination::Stderr) && node == name::own() { "" } else { node };
         let mut state = self.state.lock();
         for line in text.lines() {
-            self.show(&mut state, node, kind, format!("{NOTE}{line}").as_bytes());
+            self.add(&mut state, node, Content::Remark(kind, format!("{NOTE}{line}")), &[]);
         }
     }
 
     /// Shows the unfinished line of `node`, whose output has ended.
     pub(crate) fn flush_node(&self, node: &str) {
-        let mut state = self.state.lock();
-        if let Some(line) = state.partial.remove(node) {
-            self.show(&mut state, node, LineKind::Output, &line);
-        }
+        self.add(&mut self.state.lock(), node, Content::End, &[]);
+    }
+
+    pub(crate) fn flush(&self) {
+        self.add(&mut self.state.lock(), "", Content::EndOfAll, &[]);
     }
 
     pub(crate) fn mute(&self, is_muted: bool) {
@@ -124,79 +166,111 @@ impl Transcript {
     }
 
     pub(crate) fn is_live(&self) -> bool {
-        matches!(self.sink, Destination::Show(_))
-    }
-
-    /// Returns the memory used by unfinished lines, in bytes.
-    #[cfg(any(test, fuzzing))]
-    pub(crate) fn unfinished(&self) -> usize {
-        self.state.lock().partial.values().map(Vec::capacity).sum()
-    }
-
-    fn show(&self, state: &mut ConsoleState, node: &str, kind: LineKind, line: &[u8]) {
-        match &self.sink {
-            Destination::Stderr => {
-                let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
-                let shown = [node.as_bytes(), between, line, b"\n"].concat();
-                // The write fails if standard error is closed, in which case there is nowhere to show the line.
-                let _ = std::io::stderr().lock().write_all(&shown);
-            }
-            Destination::Show(_) | Destination::Log => {
-                let text = String::from_utf8_lossy(line).into_owned();
-                let is_shown = self.is_live() && !state.is_muted;
-                let line = Line { at: self.since.elapsed(), node: node.to_owned(), text, is_shown, kind };
-                if is_shown && let Destination::Show(show) = &self.sink {
-                    show(state.labels.get(node).cloned(), format!("{node} | {}", line.text));
-                }
-                let bytes = line.bytes() + OVERHEAD;
-                state.log.push(line, bytes);
-            }
-        }
-    }
-}
-
-// Methods for a test's console, whose log goes into the test's report.
-impl Transcript {
-    pub(crate) fn of_test(show: Option<Show>) -> Self {
-        Self { sink: show.map_or(Destination::Log, Destination::Show), ..Self::limited(LONGEST, KEPT) }
-    }
-
-    pub(crate) fn flush(&self) {
-        let mut state = self.state.lock();
-        for (node, line) in std::mem::take(&mut state.partial) {
-            self.show(&mut state, &node, LineKind::Output, &line);
-        }
+        matches!(self.destination, Destination::Show(_))
     }
 
     pub(crate) fn since(&self) -> Instant {
         self.since
     }
 
+    /// Returns the memory used by unfinished lines, in bytes.
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn unfinished(&self) -> usize {
+        self.state.lock().live.of_nodes.values().map(Splitter::capacity).sum()
+    }
+
+    fn add(&self, state: &mut TranscriptState, node: &str, content: Content, bytes: &[u8]) {
+        let (at, is_shown) = (self.since.elapsed(), self.is_live() && !state.is_muted);
+        match &self.destination {
+            Destination::Stderr => {
+                return state.live.push(node, &content, bytes, &mut |node, _, line| print(node, line));
+            }
+            Destination::Show(show) => state.live.push(node, &content, bytes, &mut |node, _, line| {
+                if is_shown {
+                    show(state.labels.get(node).cloned(), format!("{node} | {}", String::from_utf8_lossy(line)));
+                }
+            }),
+            Destination::Log => {}
+        }
+        let (lines, text) = match &content {
+            Content::Remark(_, text) => (1, text.len()),
+            _ => (lines::count(bytes), bytes.len()),
+        };
+        state.lines += lines;
+        let size = text + lines.max(1) * (OVERHEAD + node.len());
+        state.log.push(Logged { at, node: node.to_owned(), is_shown, content, lines }, size);
+    }
+
     /// The logged lines, oldest first.
     pub(crate) fn kept(&self) -> Vec<Line> {
-        let state = self.state.lock();
-        self.with_dropped(state.log.iter().cloned().collect(), state.log.dropped())
+        self.read(Duration::ZERO, false)
     }
 
-    fn with_dropped(&self, mut lines: Vec<Line>, dropped: usize) -> Vec<Line> {
-        if dropped > 0 {
-            let at = lines.first().map_or(self.since.elapsed(), |oldest| oldest.at);
-            let text = format!("({dropped} earlier lines were dropped)");
-            lines.insert(0, Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note });
-        }
-        lines
-    }
-
-    /// Returns this console's logged lines, followed by the lines that `others` have logged since this console was
-    /// created. If `last` is true, also empties this console's log.
+    /// Returns the logged lines, followed by the lines that `others` have logged since this transcript was created. If
+    /// `last` is true, also empties the log.
     pub(crate) fn kept_with<'a>(&self, others: impl IntoIterator<Item = &'a Self>, last: bool) -> Vec<Line> {
-        let taken = last.then(|| self.state.lock().log.take());
-        let mut lines = taken.map_or_else(|| self.kept(), |(lines, dropped)| self.with_dropped(lines, dropped));
+        let mut lines = self.read(Duration::ZERO, last);
         for other in others {
-            let begun = self.since.saturating_duration_since(other.since);
-            let later = other.kept().into_iter().filter(|line| line.at >= begun);
-            lines.extend(later.map(|line| Line { at: line.at.saturating_sub(begun), ..line }));
+            lines.extend(other.read(self.since.saturating_duration_since(other.since), false));
         }
         lines
     }
+
+    /// Makes the lines since the time `begun`, and counts their times from there.
+    fn read(&self, begun: Duration, last: bool) -> Vec<Line> {
+        let mut state = self.state.lock();
+        let (mut splitters, mut dropped) = (Splitters::new(state.live.longest), state.lines);
+        let mut has_gap = state.log.dropped() > 0;
+        let log: Vec<_> = if last { state.log.take().0 } else { state.log.iter().cloned().collect() };
+        if last {
+            state.lines = 0;
+        }
+        drop(state);
+        // The gap is the time of the first entry behind the last missing one.
+        let (mut all, mut gap) = (Vec::new(), None);
+        for Logged { at, node, is_shown, content, lines } in log {
+            let mut bytes = Vec::new();
+            if let Content::Output(stored) = &content {
+                let Ok(read) = stored.read() else {
+                    splitters.of_nodes.remove(&node);
+                    (has_gap, gap) = (true, None);
+                    continue;
+                };
+                bytes = read;
+                // Leave out the rest of a line whose beginning is gone, unless there is nothing else.
+                if stored.is_within_line && lines > 1 && !splitters.of_nodes.contains_key(&node) {
+                    splitters.of(&node).is_cut[stored.source as usize] = true;
+                    dropped += 1;
+                }
+            }
+            dropped -= lines;
+            gap.get_or_insert(at);
+            splitters.push(&node, &content, &bytes, &mut |node, kind, text| {
+                if let Some(at) = at.checked_sub(begun) {
+                    all.push(Line {
+                        at,
+                        node: node.to_owned(),
+                        text: String::from_utf8_lossy(text).into_owned(),
+                        is_shown,
+                        kind,
+                    });
+                }
+            });
+        }
+        if let Some(at) = gap.unwrap_or(self.since.elapsed()).checked_sub(begun).filter(|_| has_gap) {
+            let text = match dropped {
+                0 => "(earlier output was dropped)".to_owned(),
+                _ => format!("({dropped} earlier lines were dropped)"),
+            };
+            let note = Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note };
+            all.insert(all.partition_point(|line| line.at < at), note);
+        }
+        all
+    }
+}
+
+fn print(node: &str, line: &[u8]) {
+    let between: &[u8] = if node.is_empty() { b"" } else { b" | " };
+    // The write fails if standard error is closed, in which case there is nowhere to show the line.
+    let _ = std::io::stderr().lock().write_all(&[node.as_bytes(), between, line, b"\n"].concat());
 }

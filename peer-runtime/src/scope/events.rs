@@ -28,14 +28,14 @@ use crate::verdicts::owner::{Owner, PeerEvent, PeerEvents};
 impl PeerEvents for Scope {
     fn event(&self, name: &str, event: PeerEvent<'_>) {
         match event {
-            PeerEvent::Labelled(label) => self.0.console.label(name, label),
-            PeerEvent::Console(bytes) => self.0.console.printed(name, bytes),
-            PeerEvent::ConsoleEnd => self.0.console.flush_node(name),
-            PeerEvent::Note(text) => self.0.console.note(name, text),
-            PeerEvent::Fault(text) => self.0.console.fault(name, text),
+            PeerEvent::Labelled(label) => self.0.transcript.label(name, label),
+            PeerEvent::Console(bytes, stored) => self.0.transcript.printed(name, bytes, stored),
+            PeerEvent::ConsoleEnd => self.0.transcript.flush_node(name),
+            PeerEvent::Note(text) => self.0.transcript.note(name, text),
+            PeerEvent::Fault(text) => self.0.transcript.fault(name, text),
             PeerEvent::Message(message) => {
                 if let Err(why) = peer_node::node::route::deliver(&self.0.mailboxes, message) {
-                    self.0.console.note(name, &why);
+                    self.0.transcript.note(name, &why);
                 }
             }
             PeerEvent::Band(band) => self.add_band(band),
@@ -43,7 +43,7 @@ impl PeerEvents for Scope {
             PeerEvent::Crashed(report) => {
                 let Some(listener) = &self.0.listener else {
                     // This is the root scope and not a test's scope, so the whole process exits with its linked peer.
-                    self.0.console.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
+                    self.0.transcript.note(name, &format!("a linked peer went down, so this program exits:\n{report}"));
                     self.keep_directory();
                     if !program::may_exit_after_crash() {
                         return;

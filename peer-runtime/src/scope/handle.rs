@@ -49,7 +49,7 @@ pub(crate) struct ScopeState {
     pub(super) names: ScopedNames,
     pub(super) mailboxes: Arc<Mailboxes>,
     barriers: Arc<Barriers>,
-    pub(super) console: Arc<Transcript>,
+    pub(super) transcript: Arc<Transcript>,
     /// Why the scope ended; set when it ends.
     pub(super) ended: OnceLock<String>,
     /// Notifies the test when a linked peer goes down. `None` in the root scope, which belongs to no test.
@@ -76,8 +76,8 @@ impl Scope {
     pub(crate) fn of_program() -> Self {
         let mailboxes = Arc::clone(node::route::root());
         // With no owner name given, the directory is named after the executable.
-        let (console, resources) = (Transcript::of_program(), Resources::new(None, leader_of_run));
-        let scope = Self::new("this program".to_owned(), mailboxes, console, None, resources, Vec::new());
+        let (transcript, resources) = (Transcript::of_program(), Resources::new(None, leader_of_run));
+        let scope = Self::new("this program".to_owned(), mailboxes, transcript, None, resources, Vec::new());
         scope.incidents().opened();
         scope
     }
@@ -92,7 +92,7 @@ impl Scope {
     fn new(
         name: String,
         mailboxes: Arc<Mailboxes>,
-        console: Transcript,
+        transcript: Transcript,
         listener: Option<OnCrash>,
         resources: Resources,
         outer: Vec<Self>,
@@ -106,7 +106,7 @@ impl Scope {
             names: ScopedNames::default(),
             mailboxes,
             barriers,
-            console: Arc::new(console),
+            transcript: Arc::new(transcript),
             ended: OnceLock::new(),
             listener,
             incidents: Arc::new(Incidents::new(policy)),
@@ -179,10 +179,10 @@ impl Scope {
     /// Returns the callback to run if the test network fails. In a test, the callback ends the test. Outside a test, it
     /// prints a note.
     pub fn on_network_lost(&self) -> OnLost {
-        let (listener, console) = (self.0.listener.clone(), Arc::clone(&self.0.console));
+        let (listener, transcript) = (self.0.listener.clone(), Arc::clone(&self.0.transcript));
         Box::new(move |report| match listener {
             Some(listener) => listener(report),
-            None => console.note("", &report),
+            None => transcript.note("", &report),
         })
     }
 
@@ -218,7 +218,7 @@ impl Scope {
     /// The directory and the ports of the scope.
     pub(super) fn resources(&self) -> &Resources {
         if !self.is_test() {
-            program::prepare(&self.0.resources, &self.0.console);
+            program::prepare(&self.0.resources, &self.0.transcript);
         }
         &self.0.resources
     }

@@ -10,10 +10,12 @@ use peer_base::util::mutex::Mutex;
 use peer_node::node::extension::NOTE;
 use tokio::sync::Notify;
 
+use crate::output::excerpt::Excerpt;
 use crate::output::journal::{Journal, Loss, Source};
 use crate::output::last_words::LastWords;
 use crate::output::line::Line;
-use crate::output::line_reader::{LineReader, Splitter};
+use crate::output::line_reader::LineReader;
+use crate::output::lines::Splitter;
 use crate::output::tail::{self, Tail};
 use crate::verdicts::announcements::Announcements;
 use crate::verdicts::incident::Incident;
@@ -44,6 +46,9 @@ pub(crate) struct Console {
 /// The current end of a process's output.
 struct OutputEnd {
     position: u64,
+    /// Where the output begins that the owner has yet to receive. Readers stop there, so that the test's report and its
+    /// incidents cover every line that the test has read.
+    withheld: Option<u64>,
     /// Holds the lines that are still incomplete at `position`.
     splitter: Splitter,
     /// Two recent positions of entries. The older one is at least a tail's length before the end, or at the start.
@@ -61,8 +66,13 @@ impl Console {
         announcements: Announcements,
     ) -> Self {
         let (start, number) = journal.lock().begin_process();
-        let end =
-            Mutex::new(OutputEnd { position: start, splitter: Splitter::default(), marks: [start; 2], behind_mark: 0 });
+        let end = Mutex::new(OutputEnd {
+            position: start,
+            withheld: None,
+            splitter: Splitter::default(),
+            marks: [start; 2],
+            behind_mark: 0,
+        });
         let taken = Arc::new(Mutex::new(LineReader::at(start, Splitter::default())));
         let (announcements, has_printed_crash) = (Mutex::new(announcements), AtomicBool::new(false));
         Self {
@@ -84,10 +94,11 @@ impl Console {
         if bytes.is_empty() {
             return;
         }
-        // Notify the owner first, so that the test's report and its incidents cover every line that the test has read.
-        self.owner.event(&self.name, PeerEvent::Console(bytes));
+        let (stored, loss) = self.write(source, bytes);
+        self.owner.event(&self.name, PeerEvent::Console(bytes, stored));
         self.find_crashes(source, bytes);
-        self.write(source, bytes);
+        self.end.lock().withheld = None;
+        self.note_loss(loss);
         self.printed.notify_waiters();
     }
 
@@ -107,21 +118,25 @@ impl Console {
         self.owner.incidents().notify();
     }
 
-    fn write(&self, source: Source, bytes: &[u8]) {
+    fn write(&self, source: Source, bytes: &[u8]) -> (Excerpt, Option<Loss>) {
         let (time, mut end, mut journal) = (self.since.elapsed(), self.end.lock(), self.journal.lock());
-        // The entries of a process must be consecutive. The scope's console still gets a note that comes later.
+        // The entries of a process must be consecutive. The scope's transcript still gets what comes later.
         if journal.processes() != self.number {
-            return;
+            return (Excerpt::apart(source, bytes), None);
         }
-        let loss = journal.push(source, time, bytes);
+        let (stored, loss) = Excerpt::append(&self.journal, &mut journal, source, time, bytes);
         (end.position, end.behind_mark) = (journal.end(), end.behind_mark + bytes.len());
         if end.behind_mark >= tail::KEPT {
             (end.marks, end.behind_mark) = ([end.marks[1], end.position], 0);
         }
         if source != Source::Note {
             end.splitter.skip(source, time, bytes);
+            end.withheld = Some(stored.range.start);
         }
-        drop((end, journal));
+        (stored, loss)
+    }
+
+    fn note_loss(&self, loss: Option<Loss>) {
         if let Some(loss) = loss {
             self.note(&format!("from now on, {loss}"));
         }
@@ -140,7 +155,8 @@ impl Console {
 
     /// Returns the journal position at which the output of this process currently ends.
     pub(crate) fn end(&self) -> u64 {
-        self.end.lock().position
+        let end = self.end.lock();
+        end.withheld.unwrap_or(end.position)
     }
 
     pub(crate) fn journal(&self) -> &Mutex<Journal> {
@@ -154,7 +170,8 @@ impl Console {
 
     /// Returns all lines that the peer has printed, across all its restarts.
     pub(crate) fn lines_of_all_processes(&self) -> Result<Vec<Line>, Loss> {
-        let bounds = self.journal.lock().bounds();
+        let end = self.end();
+        let bounds = self.journal.lock().bounds(end);
         LineReader::all(&self.journal, &bounds)
     }
 
@@ -170,7 +187,7 @@ impl Console {
 
     fn remark(&self, text: &str, event: PeerEvent<'_>) {
         let lines: String = text.lines().map(|line| format!("{NOTE}{line}\n")).collect();
-        self.write(Source::Note, lines.as_bytes());
+        self.note_loss(self.write(Source::Note, lines.as_bytes()).1);
         self.owner.event(&self.name, event);
     }
 

@@ -13,6 +13,7 @@ use super::caveat::Caveat;
 use super::fault_band::FaultBand;
 use super::incidents::Incidents;
 use super::observation::Observations;
+use crate::output::excerpt::Excerpt;
 
 /// Receives events about peers. In a node, it receives events about the node itself.
 pub trait PeerEvents: Send + Sync {
@@ -22,8 +23,8 @@ pub trait PeerEvents: Send + Sync {
 pub enum PeerEvent<'a> {
     /// The peer is about to start, and has this label.
     Labelled(&'a Arc<str>),
-    /// The peer printed these bytes.
-    Console(&'a [u8]),
+    /// The peer printed these bytes, which its journal has stored.
+    Console(&'a [u8], Excerpt),
     /// The peer's output has ended.
     ConsoleEnd,
     /// A note to add to the peer's console.

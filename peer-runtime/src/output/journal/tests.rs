@@ -1,7 +1,8 @@
 use peer_base::util::mutex::Mutex;
 
 use super::*;
-use crate::output::line_reader::{LineReader, Next, Splitter};
+use crate::output::line_reader::{LineReader, Next};
+use crate::output::lines::Splitter;
 
 /// Pushes numbered lines of 1,000 bytes each, in chunks that end in the middle of a line. Returns the reported losses.
 fn print(journal: &Mutex<Journal>, numbers: Range<usize>) -> Vec<String> {

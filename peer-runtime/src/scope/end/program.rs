@@ -9,7 +9,7 @@ use crate::os;
 use crate::output::transcript::Transcript;
 use crate::resources::Resources;
 
-/// The pid of the process that owns the root scope's directory, and the root scope's resources and console.
+/// The pid of the process that owns the root scope's directory, and the root scope's resources and transcript.
 static PROGRAM: OnceLock<(u32, Arc<Resources>, Arc<Transcript>)> = OnceLock::new();
 
 /// How the program's scope is ended.
@@ -67,24 +67,24 @@ fn replace(old: ProgramEnd, new: ProgramEnd) -> bool {
 
 /// Prepares the program's resources; called before each use of them. If the program is a node, its origin chooses and
 /// removes the directory.
-pub(crate) fn prepare(resources: &Arc<Resources>, console: &Arc<Transcript>) {
+pub(crate) fn prepare(resources: &Arc<Resources>, transcript: &Arc<Transcript>) {
     if let Some(given) = node::directory() {
         resources.priv_dir.give(given);
     }
     PROGRAM.get_or_init(|| {
         os::at_exit(remove);
-        (std::process::id(), Arc::clone(resources), Arc::clone(console))
+        (std::process::id(), Arc::clone(resources), Arc::clone(transcript))
     });
 }
 
 extern "C" fn remove() {
-    let Some((pid, resources, console)) = PROGRAM.get() else { return };
+    let Some((pid, resources, transcript)) = PROGRAM.get() else { return };
     // A forked child must not remove its parent's directory.
     if *pid == std::process::id() && !is_ended_by_harness() {
         match resources.end(false) {
             Ok(None) => {}
-            Ok(Some(path)) => console.note("", &format!("directory: {}", path.display())),
-            Err(error) => console.note("", &error.to_string()),
+            Ok(Some(path)) => transcript.note("", &format!("directory: {}", path.display())),
+            Err(error) => transcript.note("", &error.to_string()),
         }
     }
 }

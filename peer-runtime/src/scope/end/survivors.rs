@@ -125,7 +125,7 @@ impl Scope {
     pub fn shared_output(&self) -> Vec<Line> {
         let mut lines = Vec::new();
         for (other, peer) in self.shared() {
-            let own = other.0.console.kept().into_iter().filter(|line| *line.node == *peer.current.identity.name);
+            let own = other.0.transcript.kept().into_iter().filter(|line| *line.node == *peer.current.identity.name);
             let from = peer
                 .current
                 .life

@@ -91,7 +91,7 @@ impl Scope {
 
     /// When the scope began.
     pub fn since(&self) -> Instant {
-        self.0.console.since()
+        self.0.transcript.since()
     }
 
     /// When the test began. A plain test gets its scope only when it first needs one, which may be at its failure.
@@ -133,7 +133,7 @@ impl Scope {
 
     /// Stops or resumes the live display of the peers' output. The output is kept in either case.
     pub fn mute(&self, is_muted: bool) {
-        self.0.console.mute(is_muted);
+        self.0.transcript.mute(is_muted);
     }
 
     pub fn comment(&self, text: String) {
@@ -186,14 +186,14 @@ impl Scope {
 
     /// Records a panic from a thread of this scope, for the report. Returns false if the caller must print the panic.
     pub(in crate::scope) fn take_panic(&self, record: &Record, prints_if_live: bool) -> bool {
-        let is_printed = prints_if_live && self.0.console.is_live();
+        let is_printed = prints_if_live && self.0.transcript.is_live();
         self.0.records.panics.add(record, is_printed) && !is_printed
     }
 
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
     /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
     pub fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
-        let mut lines = self.0.console.kept_with(others.iter().map(|other| &*other.0.console), last);
+        let mut lines = self.0.transcript.kept_with(others.iter().map(|other| &*other.0.transcript), last);
         lines.extend(self.0.records.panics.take(last));
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);

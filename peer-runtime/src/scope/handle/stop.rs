@@ -113,7 +113,7 @@ impl Scope {
             // Any start that outlasts this deadline fails, because the scope has ended.
             unless_too_late(too_late, io_thread::within(Deadline::after(SCOPE_END), scope.0.peers.started())).await;
             leave_hosts(scope.0.peers.all().into_iter().filter(|peer| peer.current().life.is_down())).await;
-            scope.0.console.flush();
+            scope.0.transcript.flush();
             if !scope.is_needed() {
                 scope.0.resources.ports.give_back();
             }

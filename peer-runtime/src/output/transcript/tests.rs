@@ -1,0 +1,63 @@
+use super::*;
+use crate::output::journal::{Journal, Source};
+
+/// Prints as a peer with this journal does.
+fn printer<'a>(transcript: &'a Transcript, node: &'a str, journal: Journal) -> impl Fn(Source, &str) + 'a {
+    let journal = Arc::new(Mutex::new(journal));
+    move |source, text| {
+        let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), source, Duration::ZERO, text.as_bytes());
+        transcript.printed(node, text.as_bytes(), stored);
+    }
+}
+
+fn texts(lines: &[Line]) -> Vec<String> {
+    lines.iter().map(Line::to_string).collect()
+}
+
+#[test]
+fn a_report_has_the_lines_that_were_shown_live() {
+    let shown = Arc::new(Mutex::new(Vec::new()));
+    let screen = Arc::clone(&shown);
+    let transcript = Transcript::of_test(Some(Arc::new(move |_, line| screen.lock().push(line))));
+    let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
+    a(Source::Console, "one\ntw");
+    b(Source::Console, "unfinished");
+    a(Source::Stderr, "between\n");
+    transcript.fault("b", "killed");
+    transcript.flush_node("b");
+    transcript.mute(true);
+    a(Source::Console, "o\nlast");
+    transcript.flush();
+    let expected = ["a | one", "a | between", "b | [peer] killed", "b | unfinished", "a | two", "a | last"];
+    let kept = transcript.kept_with([], true);
+    assert_eq!(texts(&kept), expected);
+    assert_eq!(*shown.lock(), expected[..4]);
+    assert_eq!(kept.iter().position(|line| !line.is_shown), Some(4));
+    assert_eq!(transcript.kept(), []);
+}
+
+#[test]
+fn every_line_is_whole_or_counted_as_dropped() {
+    // The first transcript reaches its own limit and reads the journal's file. The second journal has no file.
+    for (kept, journal) in [(4 << 20, Journal::default()), (usize::MAX, Journal::with_room(0))] {
+        let transcript = Transcript::limited(None, LONGEST, kept);
+        let print = printer(&transcript, "a", journal);
+        let text: String = (0..6_000).map(|number| format!("{number:<999}\n")).collect();
+        text.as_bytes().chunks(77_777).for_each(|piece| print(Source::Console, str::from_utf8(piece).unwrap()));
+        let kept = transcript.kept();
+        let numbers: Vec<usize> = kept[1..].iter().map(|line| line.text.trim_end().parse().unwrap()).collect();
+        assert_eq!(kept[0].text, format!("({} earlier lines were dropped)", numbers[0]));
+        assert_eq!(numbers, (numbers[0]..6_000).collect::<Vec<_>>());
+        assert!(numbers.len() > 1_000);
+    }
+}
+
+#[test]
+fn the_end_of_an_endless_line_is_kept() {
+    let transcript = Transcript::limited(None, 1_000, 3_000);
+    let print = printer(&transcript, "a", Journal::default());
+    ["x", "y", "z"].iter().for_each(|letter| print(Source::Console, &letter.repeat(1_000)));
+    transcript.flush();
+    let kept: Vec<_> = transcript.kept().into_iter().map(|line| line.text).collect();
+    assert_eq!(kept, ["(earlier output was dropped)".to_owned(), "y".repeat(1_000), "z".repeat(1_000)]);
+}
