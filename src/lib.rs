@@ -23,23 +23,32 @@
 //! # fn main() {}
 //! ```
 //!
-//! # The ten items that most tests need
+//! # What most tests need
+//!
+//! Some jobs can be done in several ways. This table has the recommended one for each, with the most common jobs first.
 //!
 //! | to | use |
 //! |---|---|
-//! | write a test, with nodes and a time limit | [`#[peer_test]`](peer_test) |
-//! | start one more node, your own server or any program | [`ct_peer!`] |
-//! | give it arguments, files or a host | [`StartOptions`] |
-//! | wait until it has started | [`Ready`] |
-//! | call it, read its output, kill or restart it, or [expect its end](Peer::gone) | [`Peer`] |
-//! | write a function that runs in a node | [`#[remote]`](remote) |
+//! | declare a test, with nodes and a time limit | [`#[peer_test]`](peer_test), returning [`peer::Result`](Result) |
+//! | start one more node, your own server or any program | [`ct_peer!`], which gives you a [`Peer`] |
+//! | give it arguments, files or a host | `ct_peer!({ key: value })`, whose keys are the methods of [`StartOptions`] |
+//! | wait until it is ready | the option [`ready`](StartOptions::ready), usually with [`Ready::Line`] |
 //! | get a port that no other test gets | [`free_port`] |
 //! | get a directory for the test | [`priv_dir`] |
-//! | wait for a condition | [`eventually`] |
-//! | share servers between tests | [`#[peer::shared]`](shared) |
+//! | call a function in a node | [`#[remote]`](remote) and [`Peer::call`] |
+//! | call a function in another executable | [`Peer::apply`] |
+//! | call many nodes | [`Nodes::call_all`] |
+//! | wait for a line of output | [`Peer::wait_for_line`] |
+//! | wait for any other condition | [`eventually`] |
+//! | run a tool to its end | [`run`] |
+//! | end a peer before its test ends | [`Peer::stop`] |
+//! | crash a peer, and bring it back | [`Peer::kill`] and [`Peer::restart`] |
+//! | expect a peer to crash or exit | [`Peer::gone`] |
+//! | expect a [`Warning`] | `#[peer_test(allow = ["panic"])]` |
+//! | share a server between tests | [`#[peer::shared]`](shared) |
 //!
-//! The [`prelude`] has all but the last. The search also finds items by their names in OTP and in `std::process`, such as
-//! `get_state`, `Child` or `try_wait`.
+//! The [`prelude`] imports most of these items. The search also finds items by their names in OTP and in
+//! `std::process`, such as `get_state`, `Child` or `try_wait`.
 //!
 //! Every operation is a future that any executor can run. I/O and timers run on a thread of this crate, so a test that
 //! blocks its runtime does not block its peers. Synchronous code waits with [`block_on`], also in a plain `#[test]`.
@@ -231,8 +240,11 @@ macro_rules! ct_peer_name {
 ///
 /// Needs the feature `harness`.
 ///
-/// Without this macro, the compiler reports that such a target has no `main`. Do not write your own `main`, because it
-/// would run no `#[peer_test]`. For another runner, use [`scenario`].
+/// Most targets need only [`#[peer_test]`](peer_test). This macro adds sequences, real skips, and JUnit and JSON
+/// reports.
+///
+/// Without this macro, the compiler reports that a target with `harness = false` has no `main`. Do not write your own
+/// `main`, because it would run no `#[peer_test]`. For another runner, use [`scenario`].
 ///
 /// The test executable accepts libtest's flags and some additional flags, which `--help` lists. The book describes the
 /// flags (`docs/src/settings.md`), the verdicts and exit codes (`docs/src/reports.md`), and the slots that limit how
