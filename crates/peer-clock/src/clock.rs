@@ -9,7 +9,7 @@ use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::{Filter, Service};
 
 use crate::formula::{Formula, nanos};
-use crate::interface::{FirstExec, Injected, Observer, Witness};
+use crate::interface::{FirstExec, Injected, Observer, Refusal, Witness};
 use crate::os::time;
 use crate::state::Shared;
 use crate::{escapes, open_timers, service, skip};
@@ -33,10 +33,10 @@ impl Clock {
     }
 
     /// Adds a fault of the wall clock to those in effect. Returns an error with the reason if the clock cannot have it.
-    pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), String> {
+    pub fn inject(&self, fault: ClockFault) -> Result<(Injected, Witness), Refusal> {
         let (_turn, before) = (self.0.turn(), self.formula());
         let begin = || Injected { fault, at: Duration::from_nanos((time::monotonic() + before.skipped) as u64) };
-        fault.check()?;
+        fault.check().map_err(Refusal::Invalid)?;
         let mut injected = begin();
         before.with(injected).check(time::monotonic())?;
         let with_fault = |formula: Formula| {
@@ -72,13 +72,13 @@ impl Clock {
 
     /// Lets time pass on all these clocks at once, and blocks until the woken threads rest. With `goes_on`, the time
     /// passes in steps, for as long as that returns true.
-    pub fn skip(clocks: &[&Self], by: Duration, goes_on: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, String> {
+    pub fn skip(clocks: &[&Self], by: Duration, goes_on: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, Refusal> {
         let sorted: BTreeMap<_, _> = clocks.iter().map(|clock| (Arc::as_ptr(&clock.0), &*clock.0)).collect();
         skip::skip(&Vec::from_iter(sorted.into_values()), by, goes_on)
     }
 
     /// Returns an error with the reason if the clock cannot skip so far.
-    pub fn check_skip(&self, by: Duration) -> Result<(), String> {
+    pub fn check_skip(&self, by: Duration) -> Result<(), Refusal> {
         self.formula().after(nanos(by)).check(time::monotonic())
     }
 

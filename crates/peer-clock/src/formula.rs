@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use peer_report::facts::clock_fault::ClockFault;
 
-use crate::interface::Injected;
+use crate::interface::{Injected, Refusal};
 
 pub(crate) const SECOND: i64 = 1_000_000_000;
 /// The beginning of the year 2200, which leaves a fast clock room before its 64 bits overflow.
@@ -73,13 +73,11 @@ impl Formula {
     }
 
     /// Fails if the clock is outside of the years that it can show, or would be so after healing.
-    pub(crate) fn check(&self, now: i64) -> Result<(), String> {
+    pub(crate) fn check(&self, now: i64) -> Result<(), Refusal> {
         let now = now.saturating_add(self.skipped);
         match self.steady(now) {
-            ..0 => Err("the clock would be before the year 1970".to_owned()),
-            time if time >= LATEST - self.strobe || now >= LATEST - self.base => {
-                Err("the clock would be after the year 2199".to_owned())
-            }
+            ..0 => Err(Refusal::TooEarly),
+            time if time >= LATEST - self.strobe || now >= LATEST - self.base => Err(Refusal::TooLate),
             _ => Ok(()),
         }
     }

@@ -23,6 +23,18 @@ pub struct Escape {
     pub is_wall: bool,
 }
 
+/// Why a clock cannot have a fault, or cannot skip.
+#[derive(Debug, thiserror::Error)]
+pub enum Refusal {
+    /// The error of [`ClockFault::check`].
+    #[error("{0}")]
+    Invalid(String),
+    #[error("the clock would be before the year 1970")]
+    TooEarly,
+    #[error("the clock would be after the year 2199")]
+    TooLate,
+}
+
 pub type Observer = Box<dyn Fn(Event) + Send + Sync>;
 
 /// Completes when the first program of a peer has been prepared. It has an error if that process cannot be traced.

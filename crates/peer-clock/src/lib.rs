@@ -60,4 +60,4 @@ pub mod vdso;
 mod waits;
 
 pub use clock::Clock;
-pub use interface::{Escape, Event, FirstExec, Injected, Observer, Witness};
+pub use interface::{Escape, Event, FirstExec, Injected, Observer, Refusal, Witness};

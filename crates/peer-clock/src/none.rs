@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::Service;
 
-use crate::interface::{FirstExec, Injected, Observer, Witness};
+use crate::interface::{FirstExec, Injected, Observer, Refusal, Witness};
 
 pub struct Clock(Infallible);
 
@@ -21,15 +21,15 @@ impl Clock {
         match self.0 {}
     }
 
-    pub fn inject(&self, _: ClockFault) -> Result<(Injected, Witness), String> {
+    pub fn inject(&self, _: ClockFault) -> Result<(Injected, Witness), Refusal> {
         match self.0 {}
     }
 
-    pub fn skip(_: &[&Self], _: Duration, _: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, String> {
+    pub fn skip(_: &[&Self], _: Duration, _: Option<&dyn Fn() -> bool>) -> Result<Vec<Witness>, Refusal> {
         Ok(Vec::new())
     }
 
-    pub fn check_skip(&self, _: Duration) -> Result<(), String> {
+    pub fn check_skip(&self, _: Duration) -> Result<(), Refusal> {
         match self.0 {}
     }
 

@@ -7,7 +7,7 @@ use peer_base::util::timeouts::STOP_POLL;
 use peer_report::facts::clock_fault::ClockFault;
 
 use crate::formula::{SECOND, nanos};
-use crate::interface::{Injected, Witness};
+use crate::interface::{Injected, Refusal, Witness};
 use crate::open_timers::{self, Kind, OpenTimer};
 use crate::os::time;
 use crate::pace::Pace;
@@ -26,7 +26,7 @@ pub(crate) fn skip(
     clocks: &[&Shared],
     total: Duration,
     goes_on: Option<&dyn Fn() -> bool>,
-) -> Result<Vec<Witness>, String> {
+) -> Result<Vec<Witness>, Refusal> {
     let (total, begun, mut patience) = (nanos(total), time::monotonic(), PATIENCE);
     let (mut pace, mut skipped, mut last_step, mut witnesses) = (Pace::new(total), 0, begun, Vec::new());
     loop {

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
-use peer_clock::{Clock, FirstExec, Injected};
+use peer_clock::{Clock, FirstExec, Injected, Refusal};
 use peer_node::diag::error::{Error, ErrorKind, Operation};
 use peer_report::facts::clock_fault::{ClockFault, in_one_unit};
 use peer_runtime::faults::clock::{ClockDevice, Passage};
@@ -67,8 +67,7 @@ impl NodeClock {
         // The band begins first, so that no consequence of the fault seems to precede it.
         let text = format!("{}: {fault}", self.id.shown());
         let band = band(&text, &[self]);
-        let (injected, witness) =
-            self.clock.inject(fault).map_err(|why| Error::new(ErrorKind::BadOption, operation, why))?;
+        let (injected, witness) = self.clock.inject(fault).map_err(|why| refused(operation, why))?;
         let unread = Caveat::unless(Doubt::ClockNotRead(text), witness);
         self.escapes.lock().changed(Change::ClockDevice);
         self.owner.event(name, PeerEvent::Band(&band));
@@ -119,6 +118,10 @@ impl NodeClock {
     }
 }
 
+fn refused(operation: &str, why: Refusal) -> Error {
+    Error::new(ErrorKind::BadOption, operation, why.to_string())
+}
+
 fn band(text: &str, clocks: &[&NodeClock]) -> FaultBand {
     let (nodes, lists) =
         clocks.iter().map(|it| (it.id.name.to_string(), Arc::clone(&it.escapes.lock().raised))).unzip();
@@ -153,7 +156,7 @@ fn skip_blocking(
     let skipped =
         Clock::skip(&Vec::from_iter(nodes.iter().map(|node| &node.clock)), time, is_stepped.then_some(goes_on));
     band.end();
-    let witnesses = skipped.map_err(|why| Error::new(ErrorKind::BadOption, operation, why))?;
+    let witnesses = skipped.map_err(|why| refused(operation, why))?;
     nodes.iter().for_each(|node| node.note(&what));
     let unread =
         Caveat::unless(Doubt::SkipNotRead(text), move || witnesses.is_empty() || witnesses.iter().any(|it| it()));
@@ -164,7 +167,7 @@ fn skip_blocking(
 impl ClockDevice for NodeClock {
     fn check_skip(&self, passage: Passage) -> Result<(), Error> {
         self.check_before_change(passage.operation())?;
-        self.clock.check_skip(passage.time).map_err(|why| Error::new(ErrorKind::BadOption, passage.operation(), why))
+        self.clock.check_skip(passage.time).map_err(|why| refused(passage.operation(), why))
     }
 
     fn skip(&self, all: Vec<Arc<dyn ClockDevice>>, passage: Passage) -> Answer<'static, Result<(), Error>> {

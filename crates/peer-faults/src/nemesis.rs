@@ -2,6 +2,7 @@
 //!
 //! Needs the feature `faults`.
 
+mod bad_fault;
 mod board;
 mod builder;
 mod cluster;

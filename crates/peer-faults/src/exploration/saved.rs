@@ -25,27 +25,42 @@ pub(crate) struct SavedState {
     pub(super) disk: DiskState,
 }
 
+/// Why a file cannot be replayed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReplayError {
+    #[error(transparent)]
+    Io(io::Error),
+    #[error("it is not the `{FILE}` of a bundle")]
+    Format,
+    #[error("this release of `peer` reads only version 1")]
+    Version,
+    #[error("the file is damaged or incomplete")]
+    Damaged,
+    #[error("it belongs to the test `{0}`; run only that test")]
+    OtherTest(String),
+}
+
 impl SavedState {
-    pub(crate) fn encode(&self) -> Result<Vec<u8>, String> {
-        postcard::to_extend(self, [MAGIC, VERSION].concat().into_bytes()).map_err(|error| error.to_string())
+    pub(crate) fn encode(&self) -> postcard::Result<Vec<u8>> {
+        postcard::to_extend(self, [MAGIC, VERSION].concat().into_bytes())
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let bytes = bytes.strip_prefix(MAGIC.as_bytes()).ok_or(format!("it is not the `{FILE}` of a bundle"))?;
-        let bytes = bytes.strip_prefix(VERSION.as_bytes()).ok_or("this release of `peer` reads only version 1")?;
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ReplayError> {
+        let bytes = bytes.strip_prefix(MAGIC.as_bytes()).ok_or(ReplayError::Format)?;
+        let bytes = bytes.strip_prefix(VERSION.as_bytes()).ok_or(ReplayError::Version)?;
         match postcard::take_from_bytes::<Self>(bytes) {
             Ok((saved, [])) if saved.disk.is_tree() => Ok(saved),
-            _ => Err("the file is damaged or incomplete".to_owned()),
+            _ => Err(ReplayError::Damaged),
         }
     }
 
     /// Reads the state that the environment asks the test `test` to replay.
     pub(super) fn requested(test: &str) -> Result<Option<Self>, String> {
         let Some(path) = setting::file(VARIABLE, FILE) else { return Ok(None) };
-        let saved = read(&path).map_err(|error| error.to_string()).and_then(|bytes| Self::decode(&bytes));
+        let saved = read(&path).map_err(ReplayError::Io).and_then(|bytes| Self::decode(&bytes));
         let saved = saved.and_then(|saved| match saved.test == test {
             true => Ok(Some(saved)),
-            false => Err(format!("it belongs to the test `{}`; run only that test", saved.test)),
+            false => Err(ReplayError::OtherTest(saved.test)),
         });
         saved.map_err(|why| format!("cannot replay `{}`, which {VARIABLE} names: {why}", path.display()))
     }

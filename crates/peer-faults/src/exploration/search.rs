@@ -169,7 +169,7 @@ impl Search<'_> {
             log: log.to_vec(),
             disk: self.state(point, losses),
         };
-        test.attach(saved::FILE, saved.encode().map_err(|why| error(ErrorKind::Codec, why))?);
+        test.attach(saved::FILE, saved.encode().map_err(|why| error(ErrorKind::Codec, why.to_string()))?);
         test.set_replayable(Replayable { variable: saved::VARIABLE, file: saved::FILE, seed: self.settings.seed });
         Ok(saved)
     }

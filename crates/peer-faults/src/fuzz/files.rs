@@ -28,7 +28,7 @@ pub fn schedules(input: &[u8]) -> bool {
     let read = parse(&String::from_utf8_lossy(input), |_| Ok(()));
     match &read {
         Ok(schedule) => assert_eq!(parse(&schedule.to_string(), |_| Ok(())), read),
-        Err(why) => assert!(why.starts_with("line "), "{why}"),
+        Err(why) => assert!(why.to_string().starts_with("line "), "{why}"),
     }
     read.is_ok()
 }
@@ -37,7 +37,7 @@ pub fn schedules(input: &[u8]) -> bool {
 pub fn crash_states(input: &[u8]) -> bool {
     let Ok(state) = SavedState::decode(input) else { return false };
     let saved = state.encode().expect("a saved state");
-    assert!(SavedState::decode(&saved).and_then(|again| again.encode()) == Ok(saved));
+    assert!(SavedState::decode(&saved).is_ok_and(|again| again.encode() == Ok(saved)));
     true
 }
 

@@ -16,6 +16,7 @@ use peer_runtime::scope;
 use peer_runtime::verdicts::observation::Poller;
 use peer_runtime::verdicts::warning::{Policy, Warning};
 
+use super::bad_fault::BadFault;
 use super::cluster::Cluster;
 use super::combination::{self, SHORTEST_ROUND, Terms};
 use super::custom::Customs;
@@ -347,7 +348,7 @@ impl<'a> Nemesis<'a> {
         if self.nodes.is_empty() {
             return Err("no nodes were passed to `Nemesis::new`".into());
         }
-        let customs = Customs::of(self.listed().filter_map(Fault::definition))?;
+        let customs = Customs::of(self.listed().filter_map(Fault::definition)).map_err(|why| why.to_string())?;
         let own = scope.handles();
         let owns_nodes = self.nodes.iter().all(|node| own.iter().any(|own| own.handle.is(&node.handle)));
         let incidents = scope.incidents().clone();
@@ -406,9 +407,9 @@ impl<'a> Nemesis<'a> {
         trial.seed.get_or_init(|| seed);
         let may_tear = self.has_defaults() && player.cluster.has_disks();
         let (drawing, terms) = (Drawing::of(seed), Terms { duration, recovery: self.recovery, may_tear });
-        let (menu, check) = (self.menu(player, drawing)?, |step: &_| player.check(step));
+        let (menu, check) = (self.menu(player, drawing).map_err(|why| why.to_string())?, |step: &_| player.check(step));
         // A variation may leave out an invalid fault, so draw from all faults in any case.
-        let (schedule, lanes) = menu.draw(seed, duration, check)?;
+        let (schedule, lanes) = menu.draw(seed, duration, check).map_err(|why| why.to_string())?;
         if !drawing.is_varied() {
             return Ok(Plan {
                 schedule,
@@ -436,7 +437,7 @@ impl<'a> Nemesis<'a> {
         Ok(Plan { is_long: time_limit > usual, schedule, is_drawn: true, seed, lanes: Vec::new(), time_limit })
     }
 
-    fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, String> {
+    fn menu(self, player: &Player<'_>, drawing: Drawing) -> Result<Menu, BadFault> {
         let (usual, mut lanes) = (defaults::faults(&player.cluster, player.roles.names(), drawing), Vec::new());
         for lane in [self.faults.unwrap_or_else(|| vec![Fault::defaults()])].into_iter().chain(self.other_lanes) {
             let filled: Result<Vec<_>, _> = lane.into_iter().map(|it| defaults::filled(it, &usual, drawing)).collect();

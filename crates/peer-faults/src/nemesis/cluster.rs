@@ -7,6 +7,7 @@ use peer_node::diag::error::Error;
 use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::Scope;
 
+use super::bad_fault::BadFault;
 use super::custom::Customs;
 use super::schedule::{Action, Event, Step, Target};
 use super::{damage, triggers};
@@ -21,20 +22,21 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// Returns an error with the reason if the step cannot run on this cluster.
-    pub(super) fn check(&self, step @ Step { action, target, holders, .. }: &Step) -> Result<(), String> {
+    pub(super) fn check(&self, step @ Step { action, target, holders, .. }: &Step) -> Result<(), BadFault> {
         let size = self.nodes.len();
         let ranks = if let Target::Ranks(ranks) = target { &ranks[..] } else { &[] };
         if ranks.iter().chain(holders.iter().map(|holder| &holder.rank)).any(|rank| *rank >= size) {
-            return Err(format!("the nodes have the ranks 0 to {}", size - 1));
+            return Err(BadFault::Rank { highest: size - 1 });
         }
         step.event().map_or(Ok(()), |event| self.check_event(event))?;
         let hit = if *target == Target::All { size } else { ranks.len().max(1) };
         let omits_a_node = !ranks.is_empty() && (0..size).any(|rank| !ranks.contains(&rank));
         let addresses = by_address(&self.nodes).len();
-        Err(match action {
+        Err(BadFault::Rule(match action {
             Action::PowerOff | Action::TornPowerOff(_) | Action::DelaySyncs(_) => return self.check_disks(target),
             Action::Clock(fault) => {
-                return fault.check().and(self.check_devices(target, "clock", |node| node.handle.has_clock()));
+                fault.check().map_err(BadFault::Clock)?;
+                return self.check_devices(target, "clock", |node| node.handle.has_clock());
             }
             Action::Slow(share) if !(*share > 0.0 && *share < 1.0) => "the share must be above 0 and below 1",
             Action::Kill | Action::Pause | Action::Slow(_) => return Ok(()),
@@ -50,36 +52,32 @@ impl Cluster {
             Action::Isolate | Action::Partition | Action::Mute if hit == size => "this fault cannot hit all nodes",
             Action::Loss(share) if !(0.0..=1.0).contains(share) => "the share must be between 0 and 1",
             _ => return Ok(()),
-        }
-        .to_owned())
+        }))
     }
 
-    fn check_event(&self, event: &Event) -> Result<(), String> {
+    fn check_event(&self, event: &Event) -> Result<(), BadFault> {
         match event {
             Event::Line(text) if text.trim().is_empty() || text.contains(['\n', '\r']) => {
-                Err(format!("{text:?} cannot be the text of a trigger: use a part of one line"))
+                Err(BadFault::TriggerText(text.clone()))
             }
             Event::Line(_) => Ok(()),
             Event::Sync(_, pattern) => triggers::pattern(pattern).and_then(|_| self.check_disks(&Target::Source)),
         }
     }
 
-    fn check_disks(&self, target: &Target) -> Result<(), String> {
+    fn check_disks(&self, target: &Target) -> Result<(), BadFault> {
         self.check_devices(target, "disk", |node| node.handle.has_disk())
     }
 
     /// Checks that the target's nodes have the start option `device`. A role or an event may select any node, so one
     /// such node is enough for them.
-    fn check_devices(&self, target: &Target, device: &str, has_it: fn(&Peer) -> bool) -> Result<(), String> {
+    fn check_devices(&self, target: &Target, device: &'static str, has_it: fn(&Peer) -> bool) -> Result<(), BadFault> {
         if !self.nodes.iter().any(has_it) {
-            return Err(format!("add `{device}s` to `#[peer_test]`"));
+            return Err(BadFault::NoDevices { device });
         }
         let is_hit = |rank| *target == Target::All || matches!(target, Target::Ranks(ranks) if ranks.contains(&rank));
         match self.nodes.iter().enumerate().find(|(rank, node)| is_hit(*rank) && !has_it(node)) {
-            Some((rank, node)) => Err(format!(
-                "`{}` (rank {rank}) has no {device}; start it with `{device}: true`, or aim the fault at other nodes",
-                node.handle.id().shown()
-            )),
+            Some((rank, node)) => Err(BadFault::NoDevice { node: name(node), rank, device }),
             None => Ok(()),
         }
     }
@@ -89,24 +87,18 @@ impl Cluster {
     }
 
     /// Checks that each node has a directory on this machine, in which no other node works.
-    fn check_directories(&self) -> Result<(), String> {
+    fn check_directories(&self) -> Result<(), BadFault> {
         for node in &self.nodes {
-            let name = node.handle.id().shown();
             if node.os_pid().is_none() {
-                return Err(format!("`{name}` runs on another host, where the nemesis cannot damage files"));
+                return Err(BadFault::OtherHost { node: name(node) });
             }
-            let directory = node.handle.own_dir().ok_or_else(|| {
-                format!(
-                    "`{name}` has no directory of its own; add `own_dirs` to `#[peer_test]`, or `own_dir: true` to \
-                     `ct_peer!`"
-                )
-            })?;
+            let directory = node.handle.own_dir().ok_or_else(|| BadFault::NoDirectory { node: name(node) })?;
             let real = |path: &Path| path.canonicalize().unwrap_or_else(|_| path.to_owned());
             let is_inside = |path: &Path| real(path).starts_with(real(directory));
             let shares =
                 |other: &&Peer| !other.handle.is(&node.handle) && other.handle.working_dir().is_some_and(is_inside);
             if let Some(other) = self.nodes.iter().find(shares) {
-                return Err(format!("`{name}` shares its directory with `{}`", other.handle.id().shown()));
+                return Err(BadFault::SharedDirectory { node: name(node), other: name(other) });
             }
         }
         Ok(())
@@ -158,6 +150,10 @@ impl Cluster {
             |addresses: &[(usize, Vec<&Peer>)]| addresses.iter().flat_map(|it| &it.1).copied().cloned().collect();
         [side(&addresses[..size]), side(&addresses[size..])]
     }
+}
+
+fn name(node: &Peer) -> String {
+    node.handle.id().shown().to_owned()
 }
 
 /// Groups the nodes that share an address, in the order of their first node.

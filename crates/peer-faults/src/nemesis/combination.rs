@@ -13,10 +13,11 @@ use std::time::Duration;
 
 use peer_disk::Moment;
 
+use super::bad_fault::BadFault;
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
 use super::guide::Guide;
-use super::menu::{GAPS, LASTING, Menu};
+use super::menu::{DrawError, GAPS, LASTING, Menu};
 use super::schedule::{Action, Event, Schedule, Step, Target};
 use super::variation::{self, BRIEF, Extras, Round};
 use crate::history::Manner;
@@ -47,8 +48,8 @@ pub(super) fn draw(
     seed: u64,
     terms: Terms,
     guide: Option<&mut Guide>,
-    check: impl Fn(&Step) -> Result<(), String>,
-) -> Result<(Schedule, Duration), String> {
+    check: impl Fn(&Step) -> Result<(), BadFault>,
+) -> Result<(Schedule, Duration), DrawError> {
     let mut round = Round { menu, dice: Dice::new(seed.rotate_left(32)), guide };
     let [is_long, is_fast, is_patient, tears, pairs, holds, ambushes] =
         [0.06, 0.3, 0.5, 0.6, 0.4, 0.5, 0.85].map(|chance| round.dice.happens(chance));
@@ -86,7 +87,7 @@ pub(super) fn draw(
 
 impl Round<'_> {
     /// Adds faults on the same node to each step: one during it, or crashes just after it. The steps must not overlap.
-    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, String> {
+    fn with_followers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
         let (mut all, mut shift) = (Vec::new(), Duration::ZERO);
         for step in steps {
             let first = Step { at: step.at + shift, ..step.clone() };
@@ -107,14 +108,14 @@ impl Round<'_> {
     }
 
     /// Draws a step that begins at `at`. It lasts as wished, unless the test has set its time.
-    fn step(&mut self, fault: &Fault, at: Duration, wish: Range<Duration>) -> Result<Step, String> {
+    fn step(&mut self, fault: &Fault, at: Duration, wish: Range<Duration>) -> Result<Step, BadFault> {
         let lasting = fault.lasting.clone().or(self.menu.lasting.clone()).unwrap_or(wish);
         Ok(Step { at, ..self.menu.step(&fault.clone().lasting(lasting), at, &mut self.dice)? })
     }
 
     /// Returns a fault that begins during `first`. A node that is stopped and cut off runs again before it is reconnected,
     /// so that it acts on what it knew before.
-    fn nested(&mut self, first: &Step) -> Result<Option<Step>, String> {
+    fn nested(&mut self, first: &Step) -> Result<Option<Step>, BadFault> {
         if first.action.ends_process() || self.dice.happens(0.15) {
             return Ok(None);
         }
@@ -131,7 +132,7 @@ impl Round<'_> {
     }
 
     /// Returns crashes that follow `first` and each other quickly, so that a recovery reads what the last one has written.
-    fn crashes(&mut self, first: &Step) -> Result<Vec<Step>, String> {
+    fn crashes(&mut self, first: &Step) -> Result<Vec<Step>, BadFault> {
         let mut crashes: Vec<Step> = Vec::new();
         // A test that has set its gaps may need them for a recovery.
         while crashes.len() < CRASHES && self.menu.gaps.is_none() {
@@ -148,7 +149,7 @@ impl Round<'_> {
     }
 
     /// Arms triggers on learned syncs. Rare syncs come with the election as a fault begins, or with the recovery after it.
-    fn sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, String> {
+    fn sync_triggers(&mut self, steps: &[Step]) -> Result<Vec<Step>, BadFault> {
         let (menu, mut triggers) = (self.menu, Vec::new());
         let weight = |fault: &Fault| match fault.action {
             _ if fault.role().is_some() || !menu.may_overlap(fault) => 0.0,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use peer_node::diag::failure::Result;
 use peer_runtime::control::peer::Peer;
 
-use super::words::quoted;
+use super::bad_fault::BadFault;
 
 /// A function of the test. `AssertUnwindSafe` keeps a `Fault` unwind safe; the nemesis catches no panic.
 #[derive(Clone)]
@@ -62,31 +62,24 @@ pub(super) struct Customs(Vec<(String, Custom)>);
 
 impl Customs {
     /// Fails if a schedule file could not tell which fault a name means.
-    pub(super) fn of<'a>(definitions: impl Iterator<Item = (&'a str, Custom)>) -> Result<Self, String> {
+    pub(super) fn of<'a>(definitions: impl Iterator<Item = (&'a str, Custom)>) -> Result<Self, BadFault> {
         let mut all = Self::default();
         for (name, custom) in definitions {
             if name.trim().is_empty() || name.contains(char::is_control) {
-                return Err(format!("{name:?} cannot be the name of a custom fault: use one line of text"));
+                return Err(BadFault::CustomName(name.to_owned()));
             }
             match all.named(name) {
                 Ok(known) if known.is(&custom) => {}
-                Ok(_) => {
-                    return Err(format!(
-                        "two different custom faults have the name `{name}`; rename one, or clone the fault to list \
-                         it twice"
-                    ));
-                }
+                Ok(_) => return Err(BadFault::AmbiguousCustom(name.to_owned())),
                 Err(_) => all.0.push((name.to_owned(), custom)),
             }
         }
         Ok(all)
     }
 
-    pub(super) fn named(&self, name: &str) -> Result<&Custom, String> {
+    pub(super) fn named(&self, name: &str) -> Result<&Custom, BadFault> {
         let found = self.0.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, custom)| custom);
-        found.ok_or_else(|| {
-            let known: String = self.0.iter().map(|(known, _)| format!(", or write `{known}`")).collect();
-            format!("there is no custom fault `{name}`; add `Fault::custom({}, ..)` to `faults`{known}", quoted(name))
-        })
+        let known = || self.0.iter().map(|(known, _)| known.clone()).collect();
+        found.ok_or_else(|| BadFault::UnknownCustom { name: name.to_owned(), known: known() })
     }
 }

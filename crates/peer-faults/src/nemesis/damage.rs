@@ -7,6 +7,7 @@ use std::{fmt, io};
 
 use glob::{MatchOptions, Pattern};
 
+use super::bad_fault::BadFault;
 use super::dice::Dice;
 use super::schedule::Harm;
 
@@ -32,15 +33,17 @@ enum Change {
 pub(super) struct Miss(Vec<(PathBuf, &'static str)>);
 
 /// Compiles a pattern. Fails if it is malformed, or if it points outside the directory.
-pub(super) fn pattern(text: &str) -> Result<Pattern, String> {
+pub(super) fn pattern(text: &str) -> Result<Pattern, BadFault> {
     if text.starts_with('/') || text.split('/').any(|name| name == "..") {
-        return Err("the pattern must stay in the node's directory, so it cannot begin with `/` or contain `..`".into());
+        return Err(BadFault::Rule(
+            "the pattern must stay in the node's directory, so it cannot begin with `/` or contain `..`",
+        ));
     }
     let names: Vec<_> = text.split('/').filter(|name| !["", "."].contains(name)).collect();
     if names.is_empty() || text.ends_with('/') || text.contains(char::is_control) {
-        return Err("the pattern must name files, as `data/*.log` does".to_owned());
+        return Err(BadFault::Rule("the pattern must name files, as `data/*.log` does"));
     }
-    Pattern::new(&names.join("/")).map_err(|error| format!("the pattern is malformed: {}", error.msg))
+    Pattern::new(&names.join("/")).map_err(|error| BadFault::Pattern(error.msg))
 }
 
 pub(super) fn matches(pattern: &Pattern, path: &Path) -> bool {

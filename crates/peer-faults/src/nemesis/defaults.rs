@@ -5,13 +5,14 @@ use std::time::Duration;
 use peer_disk::Moment;
 use peer_runtime::verdicts::caveat::Doubt;
 
+use super::bad_fault::BadFault;
 use super::cluster::Cluster;
 use super::fault::{Aim, Fault};
 use super::schedule::Event;
 use crate::seed::Drawing;
 
 /// Returns the faults for which a listed one stands. `defaults` is the result of [`faults`].
-pub(super) fn filled(listed: Fault, defaults: &[Fault], drawing: Drawing) -> Result<Vec<Fault>, String> {
+pub(super) fn filled(listed: Fault, defaults: &[Fault], drawing: Drawing) -> Result<Vec<Fault>, BadFault> {
     match &listed {
         Fault {
             is_defaults: true,
@@ -22,7 +23,7 @@ pub(super) fn filled(listed: Fault, defaults: &[Fault], drawing: Drawing) -> Res
             delay: None,
             ..
         } => Ok(defaults.iter().map(|fault| Fault { lasting: listed.lasting.clone(), ..fault.clone() }).collect()),
-        Fault { is_defaults: true, .. } => Err("`Fault::defaults()` takes only `lasting(..)`".to_owned()),
+        Fault { is_defaults: true, .. } => Err(BadFault::Rule("`Fault::defaults()` takes only `lasting(..)`")),
         Fault { event: Some(Event::Sync(moment, _)), delay: None, .. }
             if *moment == Moment::Before || drawing >= Drawing::Holding =>
         {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rand::rngs::Xoshiro256PlusPlus;
 use rand::{Rng, SeedableRng};
 
+use super::bad_fault::BadFault;
 use super::schedule::{LONGEST, Target};
 
 /// The source of random choices. It uses only the generator's raw output, because a new release of `rand` may change
@@ -50,9 +51,9 @@ impl Dice {
         items.remove(self.below(items.len() as u64) as usize)
     }
 
-    pub(super) fn ranks(&mut self, count: usize, nodes: usize) -> Result<Target, String> {
+    pub(super) fn ranks(&mut self, count: usize, nodes: usize) -> Result<Target, BadFault> {
         if !(1..=nodes).contains(&count) {
-            return Err(format!("it cannot hit {count} of {nodes} nodes"));
+            return Err(BadFault::Count { count, nodes });
         }
         let mut ranks: Vec<usize> = (0..nodes).collect();
         while ranks.len() > count {
@@ -67,10 +68,9 @@ impl Dice {
         Target::Ranks((0..nodes).map(|_| self.take(&mut ranks)).collect())
     }
 
-    pub(super) fn time(&mut self, range: &Range<Duration>) -> Result<Duration, String> {
+    pub(super) fn time(&mut self, range: &Range<Duration>) -> Result<Duration, BadFault> {
         let width = range.end.checked_sub(range.start).filter(|_| range.end <= LONGEST);
-        let width = width
-            .ok_or_else(|| format!("the range {range:?} must not end before it starts, and must not exceed 7 days"))?;
+        let width = width.ok_or_else(|| BadFault::TimeRange(range.clone()))?;
         Ok(range.start + Duration::from_millis(self.below((width.as_millis() as u64).max(1))))
     }
 }

@@ -6,34 +6,61 @@ use peer_base::util::{setting, truncate};
 use peer_disk::Moment;
 use peer_report::facts::clock_fault::ClockFault;
 
+use super::bad_fault::BadFault;
 use super::schedule::{
     Action, Event, Harm, Holder, LONGEST, MAGIC, Schedule, Step, Target, Trigger, VERSIONS, is_role, last_aimed,
 };
-use super::words::{self, Word};
+use super::words::{self, QuoteError, Word};
 
 /// The maximum number of bytes of a line that an error message quotes.
 const QUOTED: usize = 80;
 /// The maximum of `repeat` and `client_pace`.
 const MOST_TIMES: u32 = 1_000;
 
-/// Parses a schedule. `check` returns an error for a step that the test cannot run. Every error message begins with a
-/// line number.
-pub(crate) fn parse(text: &str, check: impl Fn(&Step) -> Result<(), String>) -> Result<Schedule, String> {
+/// Why a schedule is refused. Every message begins with a line number.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum ParseError {
+    #[error("line {number}, `{}`: {why}", truncate::start(.text, QUOTED))]
+    Line { number: usize, text: String, why: Mistake },
+    #[error("line {last}: the schedule is incomplete; the last line must be `end`")]
+    Incomplete { last: usize },
+}
+
+/// What is wrong with one line.
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum Mistake {
+    /// A broken rule that needs no further facts.
+    #[error("{0}")]
+    Rule(&'static str),
+    #[error("{rule}; it is missing")]
+    Missing { rule: String },
+    #[error("{rule}, not `{}`", truncate::start(.text, QUOTED))]
+    Value { rule: String, text: String },
+    #[error("a schedule must begin with `{MAGIC} {}`", VERSIONS[0])]
+    NoHeader,
+    #[error("this release of `peer` reads only version {}", VERSIONS.join(" or "))]
+    Version,
+    #[error("`{0}` applies to the whole schedule, so write it once, before the first fault")]
+    MisplacedSetting(String),
+    #[error(transparent)]
+    Quote(#[from] QuoteError),
+    #[error(transparent)]
+    Fault(#[from] BadFault),
+}
+
+/// Parses a schedule. `check` returns an error for a step that the test cannot run.
+pub(crate) fn parse(text: &str, check: impl Fn(&Step) -> Result<(), BadFault>) -> Result<Schedule, ParseError> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     let (mut parser, mut last) = (Parser::default(), 1);
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-        let refuse = |line: &str, why| format!("line {number}, `{}`: {why}", truncate::start(line.trim(), QUOTED));
-        let (words, code) = words::split(line).map_err(|why| refuse(line, why))?;
+        let refuse = |line: &str, why| ParseError::Line { number, text: line.trim().to_owned(), why };
+        let (words, code) = words::split(line).map_err(|why| refuse(line, why.into()))?;
         if !words.is_empty() {
             parser.line(&words, &check).map_err(|why| refuse(code, why))?;
             last = number;
         }
     }
-    if parser.has_ended {
-        Ok(parser.schedule)
-    } else {
-        Err(format!("line {last}: the schedule is incomplete; the last line must be `end`"))
-    }
+    if parser.has_ended { Ok(parser.schedule) } else { Err(ParseError::Incomplete { last }) }
 }
 
 #[derive(Default)]
@@ -48,14 +75,14 @@ struct Parser {
 }
 
 impl Parser {
-    fn line(&mut self, line: &[Word], check: impl Fn(&Step) -> Result<(), String>) -> Result<(), String> {
+    fn line(&mut self, line: &[Word], check: impl Fn(&Step) -> Result<(), BadFault>) -> Result<(), Mistake> {
         let words = words::keywords(line);
         match &words[..] {
-            _ if self.has_ended => return Err("only comments may follow `end`".to_owned()),
+            _ if self.has_ended => return Err(Mistake::Rule("only comments may follow `end`")),
             _ if !self.has_begun => match words.join(" ").strip_prefix(MAGIC).map(str::trim) {
                 Some(version) if VERSIONS.contains(&version) => self.has_begun = true,
-                Some(_) => return Err(format!("this release of `peer` reads only version {}", VERSIONS.join(" or "))),
-                None => return Err(format!("a schedule must begin with `{MAGIC} {}`", VERSIONS[0])),
+                Some(_) => return Err(Mistake::Version),
+                None => return Err(Mistake::NoHeader),
             },
             ["end"] => {
                 self.schedule.rest = (self.now + self.wait).saturating_sub(self.schedule.end());
@@ -66,7 +93,7 @@ impl Parser {
                 self.setting(&words[0].replace('-', "_"), rest)?;
             }
             ["start"] | ["start", "wait" | "end" | "start", ..] => {
-                return Err("a fault must follow `start`, as in `start kill 0 for 2s`".to_owned());
+                return Err(Mistake::Rule("a fault must follow `start`, as in `start kill 0 for 2s`"));
             }
             _ => {
                 let goes_on = words[0] == "start";
@@ -79,7 +106,7 @@ impl Parser {
         Ok(())
     }
 
-    fn setting(&mut self, name: &str, value: &[&str]) -> Result<(), String> {
+    fn setting(&mut self, name: &str, value: &[&str]) -> Result<(), Mistake> {
         let Schedule { steps, repeat, clients, .. } = &mut self.schedule;
         let is_again = match name {
             "repeat" => repeat.replace(times(value)?).is_some(),
@@ -87,17 +114,19 @@ impl Parser {
             _ => clients.patience.replace(time(&value.join(" "))?).is_some(),
         };
         if is_again || !steps.is_empty() {
-            return Err(format!("`{name}` applies to the whole schedule, so write it once, before the first fault"));
+            return Err(Mistake::MisplacedSetting(name.to_owned()));
         }
         Ok(())
     }
 
     /// Returns the target of a new step, or the one for which its `same node` stands.
-    fn resolved(&self, step: &Step) -> Result<Target, String> {
+    fn resolved(&self, step: &Step) -> Result<Target, Mistake> {
         match step.target {
-            Target::Same if step.trigger.is_some() => Err("a trigger cannot aim at `same node`; write `it`".to_owned()),
+            Target::Same if step.trigger.is_some() => {
+                Err(Mistake::Rule("a trigger cannot aim at `same node`; write `it`"))
+            }
             Target::Same => Ok(last_aimed(&self.schedule.steps)
-                .ok_or("`same node` needs an earlier fault without `when`")?
+                .ok_or(Mistake::Rule("`same node` needs an earlier fault without `when`"))?
                 .target
                 .clone()),
             _ => Ok(step.target.clone()),
@@ -105,14 +134,14 @@ impl Parser {
     }
 }
 
-fn times(words: &[&str]) -> Result<u32, String> {
+fn times(words: &[&str]) -> Result<u32, Mistake> {
     let text = words.join(" ");
     let number = ["times", "x", "\u{d7}"].iter().find_map(|unit| text.strip_suffix(unit)).unwrap_or(&text);
     let number = number.trim().parse().ok().filter(|number| (1..=MOST_TIMES).contains(number));
     number.ok_or_else(|| broken(&format!("a whole number from 1 to {MOST_TIMES} must follow"), &text))
 }
 
-fn step(line: &[Word], at: Duration) -> Result<Step, String> {
+fn step(line: &[Word], at: Duration) -> Result<Step, Mistake> {
     let words = words::keywords(line);
     let name = words.first().map(|name| name.replace('-', "_")).unwrap_or_default();
     let end = words.iter().position(|word| *word == "for");
@@ -122,7 +151,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
             .take_while(|word| !["when", "where"].contains(word))
             .any(|word| ["when_synced", "when_syncing"].contains(&&*word.replace('-', "_")))
     }) {
-        return Err("write `when synced` or `when syncing` as two words".to_owned());
+        return Err(Mistake::Rule("write `when synced` or `when syncing` as two words"));
     }
     let mut rest = words.get(1..end.unwrap_or(words.len())).unwrap_or_default();
     let action = match &*name {
@@ -144,29 +173,30 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         "strobe_clock" => {
             let by = take_time(&mut rest)?;
             let rule = "`every` and a period must follow the jump, as in `strobe_clock 2s every 10ms`";
-            rest = rest.strip_prefix(&["every"]).ok_or(rule)?;
+            rest = rest.strip_prefix(&["every"]).ok_or(Mistake::Rule(rule))?;
             clock(ClockFault::Strobe { by, period: take_time(&mut rest)? })?
         }
         "loss" => Action::Loss(take_share(&mut rest)?),
         "flip_bit" | "truncate" => {
             let harm = if name == "truncate" { Harm::Truncate } else { Harm::FlipBit };
             let seed = take_seed(&mut rest, "the pattern")?;
-            rest.split_off_first().ok_or("a pattern such as `\"*.log\"` must follow the seed")?;
+            rest.split_off_first().ok_or(Mistake::Rule("a pattern such as `\"*.log\"` must follow the seed"))?;
             Action::Damage { harm, seed, pattern: line[2].text.clone() }
         }
         "custom" => {
-            rest.split_off_first().ok_or("the name of the fault must follow `custom`")?;
+            rest.split_off_first().ok_or(Mistake::Rule("the name of the fault must follow `custom`"))?;
             Action::Custom(line[1].text.clone())
         }
         _ => {
-            let all = "wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, delay_syncs TIME, isolate, \
-                partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, truncate SEED PATTERN, \
-                advance_clock TIME, set_back_clock TIME, drift_clock RATE, strobe_clock TIME every TIME, \
-                skip_clock TIME, custom NAME, repeat, client_patience, client_pace, start or end";
-            return Err(format!("a line must begin with {all}"));
+            let rule = "a line must begin with wait, kill, pause, slow SHARE, power_off, torn_power_off SEED, \
+                delay_syncs TIME, isolate, partition, mute, ring, delay TIME, loss SHARE, flip_bit SEED PATTERN, \
+                truncate SEED PATTERN, advance_clock TIME, set_back_clock TIME, drift_clock RATE, \
+                strobe_clock TIME every TIME, skip_clock TIME, custom NAME, repeat, client_patience, client_pace, \
+                start or end";
+            return Err(Mistake::Rule(rule));
         }
     };
-    let end = end.ok_or("a fault line must end with its duration, such as `for 2s`")?;
+    let end = end.ok_or(Mistake::Rule("a fault line must end with its duration, such as `for 2s`"))?;
     // `0 1,2` looks like two sides, but would be read as one.
     let has_gap = rest.windows(2).any(|it| !it[0].ends_with(',') && !it[1].starts_with(','));
     if action == Action::Partition && has_gap && rest.concat().contains(',') {
@@ -174,7 +204,7 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
         return Err(broken(rule, &rest.join(" ")));
     }
     if rest.len() > 1 && rest.iter().any(|word| ["when", "where"].contains(word)) {
-        return Err("the duration must come first, as in `kill it for 1s when \"ready\"`".to_owned());
+        return Err(Mistake::Rule("the duration must come first, as in `kill it for 1s when \"ready\"`"));
     }
     let mut target = target(rest)?;
     match &mut target {
@@ -189,7 +219,9 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
     let (trigger, holders) = match words.get(clause) {
         Some(&"when") => (Some(trigger(&line[clause + 1..])?), Vec::new()),
         Some(_) if matches!(target, Target::Ranks(_)) => (None, holders(&words[clause + 1..])?),
-        Some(_) => return Err("`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`".to_owned()),
+        Some(_) => {
+            return Err(Mistake::Rule("`where` needs ranks as the target, as in `kill 2 for 1s where leader is 2`"));
+        }
         None => (None, Vec::new()),
     };
     if trigger.is_some() && rest == ["it"] {
@@ -198,12 +230,12 @@ fn step(line: &[Word], at: Duration) -> Result<Step, String> {
     Ok(Step { at, action, target, lasting, trigger, holders })
 }
 
-fn clock(fault: ClockFault) -> Result<Action, String> {
-    fault.check().map(|()| Action::Clock(fault))
+fn clock(fault: ClockFault) -> Result<Action, BadFault> {
+    fault.check().map(|()| Action::Clock(fault)).map_err(BadFault::Clock)
 }
 
 /// Parses the words after `when`.
-fn trigger(line: &[Word]) -> Result<Trigger, String> {
+fn trigger(line: &[Word]) -> Result<Trigger, Mistake> {
     let words = words::keywords(line);
     let (event, rest) = match (&words[..], line) {
         (["synced", _, rest @ ..], [_, pattern, ..]) => (Event::Sync(Moment::After, pattern.text.clone()), rest),
@@ -211,15 +243,15 @@ fn trigger(line: &[Word]) -> Result<Trigger, String> {
         (["syncing", next, rest @ ..], [_, pattern, ..]) if *next != "after" => {
             (Event::Sync(Moment::Before, pattern.text.clone()), rest)
         }
-        (["synced"], _) => return Err("a pattern such as `\"wal/*\"` must follow `synced`".to_owned()),
+        (["synced"], _) => return Err(Mistake::Rule("a pattern such as `\"wal/*\"` must follow `synced`")),
         ([_, rest @ ..], [text, ..]) => (Event::Line(text.text.clone()), rest),
-        _ => return Err("the text of a log line must follow `when`, as in `when \"became leader\"`".to_owned()),
+        _ => return Err(Mistake::Rule("the text of a log line must follow `when`, as in `when \"became leader\"`")),
     };
     let delay = match rest {
         [] => Duration::ZERO,
         ["after", delay @ ..] => time(&delay.join(" "))?,
         _ if ["sync", "syncs", "fsync"].contains(&words[0]) => {
-            return Err("write `when syncing` or `when synced` before a pattern".to_owned());
+            return Err(Mistake::Rule("write `when syncing` or `when synced` before a pattern"));
         }
         _ => {
             let rule = "put a text of several words in quotes; only a delay such as `after 30ms` may follow it";
@@ -230,7 +262,7 @@ fn trigger(line: &[Word]) -> Result<Trigger, String> {
 }
 
 /// Parses the words after `where`.
-fn holders(words: &[&str]) -> Result<Vec<Holder>, String> {
+fn holders(words: &[&str]) -> Result<Vec<Holder>, Mistake> {
     let holder = |words: &[&str]| match *words {
         [role, "is", rank] | [role, "is", rank, "and"] if is_role(role) => {
             Some(Holder { role: role.to_owned(), rank: rank.parse().ok()? })
@@ -244,7 +276,7 @@ fn holders(words: &[&str]) -> Result<Vec<Holder>, String> {
 }
 
 /// Consumes a duration from the start of `words`. The duration may have several parts, and a space before each unit.
-fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
+fn take_time(words: &mut &[&str]) -> Result<Duration, Mistake> {
     let is_part = |part: &[&str]| {
         let is_whole = part[0].ends_with(char::is_alphabetic) == (part.len() == 1);
         is_whole && part[part.len() - 1].ends_with(char::is_alphabetic) && duration(&part.join(" ")).is_some()
@@ -260,34 +292,31 @@ fn take_time(words: &mut &[&str]) -> Result<Duration, String> {
 }
 
 /// Consumes a fraction or a percentage from the start of `words`. A space before `%` is allowed.
-fn take_share(words: &mut &[&str]) -> Result<f64, String> {
+fn take_share(words: &mut &[&str]) -> Result<f64, Mistake> {
     let (text, rest) = words.split_at(if words.get(1) == Some(&"%") { 2 } else { words.len().min(1) });
     *words = rest;
     share(&text.concat())
 }
 
-fn take_rate(words: &mut &[&str]) -> Result<f64, String> {
+fn take_rate(words: &mut &[&str]) -> Result<f64, Mistake> {
     let text = words.split_off_first().copied().unwrap_or_default();
     let rate = text.strip_suffix(['x', '\u{d7}']).unwrap_or(text).parse();
     rate.map_err(|_| broken("a rate is a factor, such as `1.05` for a clock that is 5 % fast", text))
 }
 
-fn take_seed(words: &mut &[&str], next: &str) -> Result<u64, String> {
+fn take_seed(words: &mut &[&str], next: &str) -> Result<u64, Mistake> {
     let text = words.split_off_first().copied().unwrap_or_default();
     text.parse()
         .map_err(|_| broken(&format!("a seed must come before {next}, and is a whole number such as `7`"), text))
 }
 
-/// Builds the error message for a `text` that violates `rule`.
-fn broken(rule: &str, text: &str) -> String {
-    if text.is_empty() {
-        format!("{rule}; it is missing")
-    } else {
-        format!("{rule}, not `{}`", truncate::start(text, QUOTED))
-    }
+/// Returns the error for a `text` that violates `rule`.
+fn broken(rule: &str, text: &str) -> Mistake {
+    let rule = rule.to_owned();
+    if text.is_empty() { Mistake::Missing { rule } } else { Mistake::Value { rule, text: text.to_owned() } }
 }
 
-fn target(words: &[&str]) -> Result<Target, String> {
+fn target(words: &[&str]) -> Result<Target, Mistake> {
     match words {
         ["all"] => Ok(Target::All),
         ["same", "node" | "nodes"] => Ok(Target::Same),
@@ -301,11 +330,11 @@ fn target(words: &[&str]) -> Result<Target, String> {
     }
 }
 
-fn time(text: &str) -> Result<Duration, String> {
+fn time(text: &str) -> Result<Duration, Mistake> {
     limited(unlimited_time(text)?)
 }
 
-fn unlimited_time(text: &str) -> Result<Duration, String> {
+fn unlimited_time(text: &str) -> Result<Duration, Mistake> {
     duration(text).ok_or_else(|| broken("a time is a number with a unit, such as `500ms` or `1.5s`", text))
 }
 
@@ -314,11 +343,11 @@ fn duration(text: &str) -> Option<Duration> {
     setting::time_with_units(&text.replace(['\u{b5}', '\u{3bc}'], "u"))
 }
 
-fn limited(time: Duration) -> Result<Duration, String> {
-    if time <= LONGEST { Ok(time) } else { Err("the duration exceeds the maximum of 7 days".to_owned()) }
+fn limited(time: Duration) -> Result<Duration, Mistake> {
+    if time <= LONGEST { Ok(time) } else { Err(Mistake::Rule("the duration exceeds the maximum of 7 days")) }
 }
 
-fn share(text: &str) -> Result<f64, String> {
+fn share(text: &str) -> Result<f64, Mistake> {
     let (number, whole) = text.strip_suffix('%').map_or((text, 1.0), |percent| (percent, 100.0));
     let share = number.parse().ok().map(|number: f64| number / whole).filter(|share| (0.0..=1.0).contains(share));
     share.ok_or_else(|| broken("a share must be between 0 and 1, such as `0.1` or `10%`", text))
@@ -401,7 +430,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<String, String> {
-        parse(text, |_| Ok(())).map(|schedule| schedule.to_string())
+        parse(text, |_| Ok(())).map(|schedule| schedule.to_string()).map_err(|error| error.to_string())
     }
 
     #[test]

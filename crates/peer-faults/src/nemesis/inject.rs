@@ -106,7 +106,8 @@ impl<'a> Injector<'a> {
                 Ok(())
             }
             Action::Custom(name) => {
-                let custom = self.cluster.customs.named(name).map_err(|why| error(ErrorKind::BadOption, why))?;
+                let custom =
+                    self.cluster.customs.named(name).map_err(|why| error(ErrorKind::BadOption, why.to_string()))?;
                 self.run_custom(index, custom, &members, took_effect).await
             }
             Action::Slow(share) => self.run_slow(index, *share, &members, took_effect).await,
@@ -280,7 +281,7 @@ async fn damage_file(
     pattern: &str,
 ) -> Result<Option<Result<Damage, Miss>>, Error> {
     let failed = |kind, why: String| Error::new(kind, harm.to_string(), why).on(node.node());
-    let pattern = damage::pattern(pattern).map_err(|why| failed(ErrorKind::BadOption, why))?;
+    let pattern = damage::pattern(pattern).map_err(|why| failed(ErrorKind::BadOption, why.to_string()))?;
     let seed = seed.wrapping_add(*rank);
     let edit = node.handle.edit_while_down(move |directory| damage::inflict(directory, &pattern, harm, seed));
     edit.await.transpose().map_err(|why| failed(ErrorKind::Io, why.to_string()))

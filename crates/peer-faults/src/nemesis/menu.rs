@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use super::bad_fault::BadFault;
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
 use super::schedule::{Action, Holder, LONGEST, Schedule, Step, Target, Trigger};
@@ -15,6 +16,22 @@ pub(super) const GAPS: Range<Duration> = Duration::from_millis(500)..Duration::f
 const DELAY: Range<Duration> = Duration::ZERO..Duration::from_millis(50);
 /// The most faults of a trigger that are armed together.
 const IN_A_ROW: u64 = 3;
+
+/// Why no schedule can be drawn from a menu.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum DrawError {
+    #[error("the duration of the run exceeds the maximum of 7 days")]
+    TooLong,
+    #[error(
+        "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` (the duration \
+         of a fault)"
+    )]
+    TooMany,
+    #[error("the fault `{name}`: {why}")]
+    Fault { name: String, why: BadFault },
+    #[error(transparent)]
+    Step(#[from] BadFault),
+}
 
 /// The faults and time ranges from which a random schedule is generated.
 #[derive(Clone, Debug)]
@@ -33,10 +50,10 @@ impl Menu {
         &self,
         seed: u64,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), String>,
-    ) -> Result<(Schedule, Vec<Option<usize>>), String> {
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<(Schedule, Vec<Option<usize>>), DrawError> {
         if duration > LONGEST {
-            return Err("the duration of the run exceeds the maximum of 7 days".to_owned());
+            return Err(DrawError::TooLong);
         }
         // The first lane uses the seed itself, so that another lane does not change it.
         let dice = |lane: usize| Dice::new(seed.wrapping_add((lane as u64) << 32));
@@ -69,19 +86,19 @@ impl Menu {
     }
 
     /// Fails if the fault is invalid, or could hit a node that cannot take it. The result is the same for every seed.
-    pub(super) fn validate(
+    fn validate(
         &self,
         fault: &Fault,
         dice: &mut Dice,
-        check: impl Fn(&Step) -> Result<(), String>,
-    ) -> Result<(), String> {
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<(), DrawError> {
         let checked = self.step(fault, Duration::ZERO, dice).and_then(|step| {
             let is_random = matches!(step.target, Target::Ranks(_)) && step.action != Action::Ring;
             let alone = |rank| Step { target: Target::Ranks(vec![rank]), ..step.clone() };
             check(&step)?;
             (0..self.nodes).filter(|_| is_random).try_for_each(|rank| check(&alone(rank)))
         });
-        checked.map_err(|why| format!("the fault `{}`: {why}", fault.action.configured()))
+        checked.map_err(|why| DrawError::Fault { name: fault.action.configured(), why })
     }
 
     /// Generates the steps of a trigger. It is armed at the start, and again after each gap and duration.
@@ -90,8 +107,8 @@ impl Menu {
         fault: &Fault,
         mut dice: Dice,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), String>,
-    ) -> Result<Vec<Step>, String> {
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<Vec<Step>, DrawError> {
         self.validate(fault, &mut dice, check)?;
         let (mut steps, mut at) = (Vec::new(), Duration::ZERO);
         while steps.is_empty() || at < duration {
@@ -99,7 +116,7 @@ impl Menu {
                 steps.push(Step { at, ..self.step(fault, at, &mut dice)? });
             }
             if steps.len() > MOST {
-                return Err(too_many());
+                return Err(DrawError::TooMany);
             }
             at += dice.time(&self.gaps())? + dice.time(&self.lasting(fault))?;
         }
@@ -113,8 +130,8 @@ impl Menu {
         faults: &[Fault],
         mut dice: Dice,
         duration: Duration,
-        check: impl Fn(&Step) -> Result<(), String>,
-    ) -> Result<Schedule, String> {
+        check: impl Fn(&Step) -> Result<(), BadFault>,
+    ) -> Result<Schedule, DrawError> {
         // Validate every fault first, so that an invalid fault is rejected with any seed, even if the schedule would
         // omit it.
         faults.iter().try_for_each(|fault| self.validate(fault, &mut dice, &check))?;
@@ -131,7 +148,7 @@ impl Menu {
                 break;
             }
             if schedule.steps.len() == MOST {
-                return Err(too_many());
+                return Err(DrawError::TooMany);
             }
             schedule.rest = rest.unwrap_or(self.gaps().start);
             schedule.steps.push(step);
@@ -140,10 +157,10 @@ impl Menu {
     }
 
     /// Generates a step that begins one gap after `now`.
-    pub(super) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, String> {
+    pub(super) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, BadFault> {
         let target = match (&fault.aim, fault.action == Action::Ring) {
             (Aim::Fixed(Target::All), true) => dice.order(self.nodes),
-            (_, true) => return Err("a ring consists of all nodes, so it takes no target".to_owned()),
+            (_, true) => return Err(BadFault::Rule("a ring consists of all nodes, so it takes no target")),
             (Aim::Fixed(target), _) => target.clone(),
             (Aim::Any(count), _) => dice.ranks(*count, self.nodes)?,
             (Aim::Usual, _) if fault.event.is_some() => Target::Source,
@@ -157,10 +174,10 @@ impl Menu {
         let (wait, lasting) = (dice.time(&self.gaps())?, dice.time(&self.lasting(fault))?);
         let action = match fault.action.clone() {
             _ if fault.stops_node && fault.custom.is_none() => {
-                return Err("only `Fault::custom(..)` takes `stops_node()`".to_owned());
+                return Err(BadFault::Rule("only `Fault::custom(..)` takes `stops_node()`"));
             }
             Action::PowerOff if fault.is_torn => Action::TornPowerOff(dice.seed()),
-            _ if fault.is_torn => return Err("only `Fault::power_off()` can be `torn()`".to_owned()),
+            _ if fault.is_torn => return Err(BadFault::Rule("only `Fault::power_off()` can be `torn()`")),
             Action::Damage { harm, pattern, .. } => Action::Damage { harm, seed: dice.seed(), pattern },
             action => action,
         };
@@ -168,18 +185,11 @@ impl Menu {
             (Some(event), delay) => {
                 Some(Trigger { event: event.clone(), delay: dice.time(delay.as_ref().unwrap_or(&DELAY))? })
             }
-            (None, Some(_)) => return Err("`after(..)` needs `when(..)` or `when_synced(..)`".to_owned()),
+            (None, Some(_)) => return Err(BadFault::Rule("`after(..)` needs `when(..)` or `when_synced(..)`")),
             (None, None) => None,
         };
         Ok(Step { at: now + wait, action, target, lasting, trigger, holders })
     }
-}
-
-fn too_many() -> String {
-    format!(
-        "the schedule has more than {MOST} faults; raise `gaps` (the time between faults) or `lasting` (the duration \
-         of a fault)"
-    )
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use peer_runtime::verdicts::incident::{Incident, Judged};
 use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
+use super::bad_fault::BadFault;
 use super::cluster::Cluster;
 use super::conductor::{Aimed, Conductor, Cue, EXTENSION, Start};
 use super::coverage::Coverage;
@@ -46,10 +47,12 @@ impl<'a> Player<'a> {
     }
 
     /// Returns an error with the reason if the step cannot run in this test.
-    pub(super) fn check(&self, step: &Step) -> Result<(), String> {
+    pub(super) fn check(&self, step: &Step) -> Result<(), BadFault> {
         if let Target::Role(name) = &step.target {
             if step.trigger.is_some() && name.eq_ignore_ascii_case("it") {
-                return Err("a trigger cannot aim at a role named `it`, which means the node of the event".to_owned());
+                return Err(BadFault::Rule(
+                    "a trigger cannot aim at a role named `it`, which means the node of the event",
+                ));
             }
             self.roles.finder(name).map(drop)?;
         }

@@ -11,6 +11,7 @@ use peer_runtime::control::peer::Peer;
 use peer_runtime::scope::eventually;
 use tokio::sync::Mutex;
 
+use super::bad_fault::BadFault;
 use super::board::Board;
 use super::schedule::{Holder, is_role};
 
@@ -43,27 +44,20 @@ impl<'a> Roles<'a> {
         self.finders.iter().map(|(name, _)| &**name).filter(|name| is_role(name))
     }
 
-    pub(super) fn finder(&self, role: &str) -> Result<&Finder<'a>, String> {
+    pub(super) fn finder(&self, role: &str) -> Result<&Finder<'a>, BadFault> {
         if !is_role(role) {
-            return Err(format!(
-                "`{role}` cannot be a role: use one word that begins with a letter, but not `all` or `for`"
-            ));
+            return Err(BadFault::RoleName(role.to_owned()));
         }
         let found = self.finders.iter().find(|(name, _)| name.eq_ignore_ascii_case(role));
-        found.map(|(_, finder)| finder).ok_or_else(|| {
-            let known: String = self.names().map(|known| format!(", or write `{known}`")).collect();
-            match role {
-                "it" => format!("`it` is the node of an event; add `when ..`, or write a rank{known}"),
-                "same" => format!("write `same node` for the node of the last fault{known}"),
-                _ => format!("there is no role `{role}`; add `.role(\"{role}\", ..)`{known}"),
-            }
-        })
+        let known = || self.names().map(str::to_owned).collect();
+        found.map(|(_, finder)| finder).ok_or_else(|| BadFault::UnknownRole { role: role.to_owned(), known: known() })
     }
 
     async fn find(&self, role: &str) -> Result<Peer, String> {
         let _turn = self.turn.lock().await;
         self.asked.borrow_mut().entry(role.to_ascii_lowercase()).or_default();
-        self.finder(role)?().await.inspect(|_| _ = self.asked.borrow_mut().insert(role.to_ascii_lowercase(), true))
+        let finder = self.finder(role).map_err(|why| why.to_string())?;
+        finder().await.inspect(|_| _ = self.asked.borrow_mut().insert(role.to_ascii_lowercase(), true))
     }
 
     /// Returns the node that has `role`, or `None` if the role is still vacant after `limit`.

@@ -13,6 +13,7 @@ use peer_disk::{Moment, SyncHold};
 use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
+use super::bad_fault::BadFault;
 use super::board::Faults;
 use super::damage;
 use super::schedule::{Action, Event, Step};
@@ -97,8 +98,8 @@ impl<'a> Armed<'a> {
 }
 
 /// Parses the pattern of a sync.
-pub(super) fn pattern(text: &str) -> Result<Pattern, String> {
-    if text == "." { Pattern::new(text).map_err(|error| error.to_string()) } else { damage::pattern(text) }
+pub(super) fn pattern(text: &str) -> Result<Pattern, BadFault> {
+    if text == "." { Pattern::new(text).map_err(|error| BadFault::Pattern(error.msg)) } else { damage::pattern(text) }
 }
 
 fn sync_of(step: &Step) -> Option<(Moment, Pattern)> {

@@ -8,10 +8,11 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use super::bad_fault::BadFault;
 use super::dice::Dice;
 use super::fault::{Aim, Fault};
 use super::guide::{Guide, Kind};
-use super::menu::{GAPS, LASTING, Menu};
+use super::menu::{DrawError, GAPS, LASTING, Menu};
 use super::schedule::{Action, Event, Schedule, Step, Target};
 
 /// What a round chooses from where the test has left the default: from an instant restart to a long outage.
@@ -40,8 +41,8 @@ pub(super) fn draw(
     seed: u64,
     duration: Duration,
     extras: Extras<'_>,
-    check: impl Fn(&Step) -> Result<(), String>,
-) -> Result<Schedule, String> {
+    check: impl Fn(&Step) -> Result<(), BadFault>,
+) -> Result<Schedule, DrawError> {
     let varied = varied(menu, seed, extras);
     let (mut schedule, _) = varied.draw(seed, duration, check)?;
     let name = |action: &Action| match action {

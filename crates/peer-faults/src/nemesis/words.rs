@@ -4,6 +4,14 @@
 const QUOTES: [(char, char); 5] =
     [('"', '"'), ('\'', '\''), ('`', '`'), ('\u{201c}', '\u{201d}'), ('\u{2018}', '\u{2019}')];
 
+#[derive(Debug, PartialEq, thiserror::Error)]
+pub(crate) enum QuoteError {
+    #[error("the quote is not closed")]
+    Unclosed,
+    #[error("a space must follow the closing quote")]
+    NoSpace,
+}
+
 pub(super) struct Word {
     /// The word without its quotes, in its original case.
     pub(super) text: String,
@@ -21,19 +29,19 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// Returns the words of a line, and the line without its comment.
-pub(super) fn split(line: &str) -> Result<(Vec<Word>, &str), String> {
+pub(super) fn split(line: &str) -> Result<(Vec<Word>, &str), QuoteError> {
     let ends_word = |letter: char| letter.is_whitespace() || letter == '#';
     let (mut words, mut rest) = (Vec::new(), line.trim_start());
     while !rest.is_empty() && !rest.starts_with('#') {
         let (text, after) = match QUOTES.iter().find_map(|(open, close)| Some((rest.strip_prefix(*open)?, *close))) {
-            Some((inside, close)) => unquote(inside, close).ok_or("the quote is not closed")?,
+            Some((inside, close)) => unquote(inside, close).ok_or(QuoteError::Unclosed)?,
             None => {
                 let (text, after) = rest.split_at(rest.find(ends_word).unwrap_or(rest.len()));
                 (text.to_owned(), after)
             }
         };
         if after.starts_with(|letter| !ends_word(letter)) {
-            return Err("a space must follow the closing quote".to_owned());
+            return Err(QuoteError::NoSpace);
         }
         words.push(Word { text, keyword: rest[..rest.len() - after.len()].to_ascii_lowercase() });
         rest = after.trim_start();
