@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::os::procfs::Proc;
+use peer_inspect::copy_descriptor;
 
 use crate::edits::Cancel;
 use crate::errand::Errands;
@@ -39,7 +40,7 @@ pub(crate) fn find(processes: &Processes, wanted: Kind, errands: &Errands) -> Ve
             false => Kind::Monotonic,
         };
         let (copied, is_running) =
-            ((kind == wanted).then(|| timers::copy(pid, fd))?, info.get("it_value")? != "(0, 0)");
+            ((kind == wanted).then(|| copy_descriptor(pid, fd))?, info.get("it_value")? != "(0, 0)");
         if is_running && copied.as_ref().is_err_and(|error| error.raw_os_error() != Some(libc::EBADF)) {
             errands.refused(pid, escapes::closed_timer(kind != Kind::Monotonic));
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use peer_base::os::procfs::Proc;
 use peer_base::util::timeouts::STOP_POLL;
+use peer_inspect::copy_descriptor;
 use peer_report::facts::clock_fault::ClockFault;
 
 use crate::formula::{SECOND, nanos};
@@ -13,7 +14,7 @@ use crate::os::time;
 use crate::pace::Pace;
 use crate::rest::{Node, PATIENCE, freeze_at_rest};
 use crate::state::Shared;
-use crate::{timers, unskipped};
+use crate::unskipped;
 
 /// After this time, data that a node has sent is taken to need no reply.
 const REPLY: i64 = SECOND / 10;
@@ -88,7 +89,7 @@ impl Node<'_> {
 
     /// A reply takes real time if it crosses a test network, or comes from a process with another clock.
     fn may_await_reply(&self) -> bool {
-        let sockets = |pid| Proc::Id(pid).sockets().into_iter().flat_map(move |(fd, _)| timers::copy(pid, fd));
+        let sockets = |pid| Proc::Id(pid).sockets().into_iter().flat_map(move |(fd, _)| copy_descriptor(pid, fd));
         self.processes.keys().copied().flat_map(sockets).filter_map(time::unanswered_for).any(|time| time < REPLY)
     }
 

@@ -6,9 +6,9 @@ use std::collections::HashMap;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd, RawFd};
 
-use peer_base::os::processes::{self, Seen};
+use peer_base::os::processes;
 use peer_base::os::procfs::{Fields, Proc};
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use peer_inspect::{copy_descriptor, started};
 
 use crate::formula::{Formula, SECOND};
 use crate::os::caller::Caller;
@@ -41,7 +41,7 @@ pub(crate) fn set_monotonic(caller: &Caller, skipped: i64) -> io::Result<()> {
     let [fd, flags, new, old, ..] = caller.call.args;
     let (interval, deadline) = (caller.read_pair(new)?, caller.read_time(new + size_of::<Timespec>() as u64, 1)?);
     let setting = [interval, time::timespec((deadline - skipped).max(deadline.min(1)))];
-    let previous = time::set_timer(&copy(caller.pid(), fd as RawFd)?, flags as i32, setting)?;
+    let previous = time::set_timer(&copy_descriptor(caller.pid(), fd as RawFd)?, flags as i32, setting)?;
     caller.write_unless_null(old, previous.as_flattened())
 }
 
@@ -63,7 +63,7 @@ impl Timers {
             return Ok(false);
         }
         let mut timer = Timer { started: started(pid), flags, interval, deadline, due: now };
-        caller.write_unless_null(old, timer.arm(&copy(pid, fd)?, clock, now)?.as_flattened())?;
+        caller.write_unless_null(old, timer.arm(&copy_descriptor(pid, fd)?, clock, now)?.as_flattened())?;
         self.0.insert((pid, fd), timer);
         if interval != [0; 2] {
             unfollowed("`timerfd_settime` with an interval");
@@ -81,7 +81,7 @@ impl Timers {
         self.0.retain(|&(pid, fd), timer| {
             timer.due > now
                 && started(pid) == timer.started
-                && match copy(pid, fd) {
+                && match copy_descriptor(pid, fd) {
                     Ok(file) => timer.is_in(&file) && timer.arm(&file, clock, now).is_ok(),
                     Err(error) => {
                         if error.raw_os_error() != Some(libc::EBADF) && !processes::is_exiting(pid) {
@@ -116,12 +116,4 @@ impl Timer {
 
 pub(crate) fn has_wall_clock(info: &Fields) -> bool {
     info.number("clockid").is_some_and(|clock| is_wall(clock as i32))
-}
-
-fn started(pid: u32) -> Option<u64> {
-    Seen::read(pid).map(|process| process.started)
-}
-
-pub(crate) fn copy(pid: u32, fd: RawFd) -> io::Result<OwnedFd> {
-    Ok(pidfd_getfd(pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?, fd, PidfdGetfdFlags::empty())?)
 }

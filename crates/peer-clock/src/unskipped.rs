@@ -4,14 +4,15 @@ use std::collections::HashMap;
 use std::io;
 
 use peer_base::os::procfs::Proc;
+use peer_inspect::copy_descriptor;
 use rustix::net::sockopt::{Timeout, socket_timeout};
 
 use crate::errand::Errands;
+use crate::escapes;
 use crate::formula::SECOND;
 use crate::members::{Processes, blocked_call};
 use crate::os::caller::Caller;
 use crate::os::time;
-use crate::{escapes, timers};
 
 /// When the timers that send signals expire, by process and by the id of a POSIX timer.
 #[derive(Default)]
@@ -54,7 +55,7 @@ pub(crate) fn report_waits(processes: &Processes, errands: &Errands) {
             let (call, [fd, ..]) = blocked_call(*tid)?;
             let direction =
                 [(receives, Timeout::Recv), (sends, Timeout::Send)].into_iter().find(|it| it.0.contains(&call))?;
-            socket_timeout(timers::copy(pid, fd as i32).ok()?, direction.1).ok()?
+            socket_timeout(copy_descriptor(pid, fd as i32).ok()?, direction.1).ok()?
         };
         if tids.iter().find_map(timeout).is_some() {
             errands.unfollowed(pid, escapes::call("the time-out of a socket (`SO_RCVTIMEO` or `SO_SNDTIMEO`)", false));

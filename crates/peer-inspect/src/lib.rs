@@ -34,6 +34,8 @@ pub use none::{
     place_of_main, replies,
 };
 #[cfg(exec)]
+pub use os::process::{copy_descriptor, started};
+#[cfg(exec)]
 pub use os::tracer::intercepted::{edit_calls, follow_exec, guard, is_repeating, make_way};
 #[cfg(exec)]
 pub use os::tracer::{

@@ -2,9 +2,10 @@
 #![allow(unsafe_code, reason = "this is the one place for it; each block says why it is sound")]
 
 mod blocked_call;
-mod cpu_time;
 mod map;
 mod motion;
+#[cfg_attr(not(exec), allow(unreachable_pub, reason = "only a clock uses it from another crate"))]
+pub(crate) mod process;
 mod ptrace;
 mod readable;
 mod registers;

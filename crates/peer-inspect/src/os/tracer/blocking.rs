@@ -1,16 +1,14 @@
 //! The system calls that the kernel does not restart after a stop, and their time-outs. signal(7) lists them.
 
 use std::io;
-use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
 use rustix::net::SocketType;
 use rustix::net::sockopt::{self, Timeout};
-use rustix::process::{PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use crate::os::processes;
+use crate::os::process::copy_descriptor;
 use crate::os::registers::Call;
 use crate::os::thread::{read_memory, word};
 
@@ -122,12 +120,6 @@ fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Wait> 
         && sockopt::socket_domain(&file).is_ok_and(|domain| domain != rustix::net::AddressFamily::UNIX);
     let result = if is_tcp_connect { IN_PROGRESS } else { WOULD_BLOCK };
     Ok(limit.map_or(Wait::Unlimited, |limit| Wait::Limited(limit, result)))
-}
-
-/// Duplicates a descriptor of process `pid` into this process. Requires Linux 5.6.
-fn copy_descriptor(pid: u32, descriptor: i32) -> io::Result<OwnedFd> {
-    let process = pidfd_open(processes::pid(pid)?, PidfdFlags::empty())?;
-    Ok(pidfd_getfd(process, descriptor, PidfdGetfdFlags::empty())?)
 }
 
 /// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless the system call

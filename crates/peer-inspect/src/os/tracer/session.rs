@@ -14,12 +14,12 @@ use super::repeat::{self, Repair, Repeat};
 use super::rounds::{Rounds, THREADS_IN_TURN};
 use super::shared::{Difference, Facts, HaltRequest};
 use super::sleeps::Sleep;
-use crate::os::processes::Seen;
+use crate::os::process::{cpu_time, started};
 use crate::os::procfs::Proc;
 use crate::os::ptrace::{self, Follows, Resume, Stop, StopCause, Waited};
 use crate::os::registers::{Call, snapshot};
 use crate::os::thread::{ThreadStatus, set_of};
-use crate::os::{CRASH_SIGNALS, cpu_time, motion};
+use crate::os::{CRASH_SIGNALS, motion};
 
 /// The maximum number of faults, such as SIGSEGV, that a thread may handle before a round passes without a fault. Above
 /// this limit, the tracer detaches from the thread for the duration [`REST`].
@@ -182,7 +182,7 @@ impl Session {
     /// Does the work that is due, and returns when there is more.
     pub(super) fn keep_time(&mut self, now: Instant) -> Instant {
         if self.next_round() <= now {
-            let samples_threads = self.rounds.begin(now, cpu_time::of_process(self.pid), self.threads.len());
+            let samples_threads = self.rounds.begin(now, cpu_time(self.pid), self.threads.len());
             self.round(samples_threads);
         }
         for (tid, repeat) in &mut self.repeats {
@@ -471,10 +471,6 @@ impl Session {
     fn record(&self, change: impl FnOnce(&mut Facts)) {
         change(&mut self.facts.lock());
     }
-}
-
-fn started(pid: u32) -> Option<u64> {
-    Seen::read(pid).map(|process| process.started)
 }
 
 fn is_ignored(tid: u32, signal: i32) -> bool {
