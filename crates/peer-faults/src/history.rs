@@ -31,7 +31,6 @@ mod final_reads;
 mod handle;
 mod keys;
 mod log;
-mod manner;
 mod recording;
 mod request_error;
 mod requests;
@@ -40,8 +39,7 @@ mod workload;
 pub use client::{Client, Invocation};
 pub use handle::History;
 pub(crate) use handle::observe;
-pub(crate) use log::HistoryOwner;
-pub(crate) use manner::Manner;
+pub(crate) use log::{HistoryOwner, Manner};
 pub use peer_history::{
     Checker, Counterexample, Custom, Isolation, KeyValue, KeyValueInput, Lists, Log, LogInput, LogOutput, Model,
     Operation, Outcome, RegisterInput, RegisterOutput, Registers, Set, SetInput, Step, Verdict,

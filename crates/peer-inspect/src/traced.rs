@@ -26,7 +26,6 @@ mod progress;
 mod prologue;
 mod replies;
 mod requests;
-mod running;
 mod sample;
 mod sampled;
 mod sections;
@@ -60,6 +59,7 @@ pub use replies::{count_replies, replies};
 pub use sample::Sample;
 use sampled::{Node, Sampled};
 pub use signs::may_hang;
+use thread::Thread;
 pub use unanswered::Watch;
 
 use super::view::{Functions, NodeStacks};
@@ -127,7 +127,7 @@ impl Stacks {
 
     /// Returns the remote functions that are running, each as node name, function path and current source location.
     pub fn running(&self, functions: &Functions) -> Vec<(String, String, Trace)> {
-        self.0.threads().flat_map(|(node, threads)| running::running(&node.id.name, threads, functions)).collect()
+        self.0.threads().flat_map(|(node, threads)| running(&node.id.name, threads, functions)).collect()
     }
 
     /// The threads and tasks of each node.
@@ -241,4 +241,21 @@ pub fn describe(crash: &Sample) -> CrashReport {
 /// Returns the frames of the sample's first thread.
 fn frames(lines: Lines, sample: &Sample) -> Option<Vec<StackFrame>> {
     Some(unwind::threads(sample, lines).pop()?.frames)
+}
+
+/// Returns the remote functions that a node is running, each as node name, function path and current source location.
+fn running<'a>(
+    node: &'a str,
+    threads: &'a [Thread],
+    functions: &'a Functions,
+) -> impl Iterator<Item = (String, String, Trace)> + 'a {
+    // Check that the remote call is still in flight. A remote function can start a thread that keeps running after the
+    // function has returned.
+    let is_called = move |function: &str| functions.in_flight.iter().any(|(of, name)| of == node && name == function);
+    let running = move |thread: &Thread| {
+        let function = thread.running(&functions.remote)?;
+        let runs = is_called(function) || thread.is_in_own("node::");
+        Some((node.to_owned(), function.to_owned(), place::trace(&thread.frames).filter(|_| runs)?))
+    };
+    threads.iter().filter_map(running)
 }

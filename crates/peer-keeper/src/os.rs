@@ -6,12 +6,10 @@
 pub(crate) use peer_base::os::*;
 
 mod children;
-mod credentials;
 pub mod directory;
 pub mod process_tag;
-pub use children::{Exit, Interception, Interceptor, Step};
+pub use children::{Credentials, Exit, Interception, Interceptor, Step};
 pub(crate) use children::{SpawnPlan, next_ended};
-pub use credentials::Credentials;
 
 #[cfg(linux_backend)]
 mod linux;

@@ -13,9 +13,18 @@ use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::observation::Consumers;
 
 use super::choices::Choices;
-use super::manner::Manner;
 
 const LIMITS: Limits = Limits { time: Duration::from_secs(20), bytes: 512 << 20, is_cut_short: false };
+
+/// How a schedule changes the behaviour of the clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Manner {
+    /// Up to half of the clients wait this long for a reply, if their time-out is shorter. The others give up as usual,
+    /// and so keep the rest of the cluster busy.
+    pub(crate) patience: Option<Duration>,
+    /// The interval between the rounds of a client is divided by this number, which is not zero.
+    pub(crate) pace: Option<u32>,
+}
 
 /// The scope that a history belongs to.
 pub(crate) struct HistoryOwner {

@@ -11,8 +11,7 @@ use peer_base::util::{io_thread, setting, threads};
 use peer_history::{Checked, Checker, Limits, Op, Verdict, file};
 use tokio::sync::oneshot;
 
-use super::log::OperationLog;
-use super::manner::Manner;
+use super::log::{Manner, OperationLog};
 
 /// The time limit for the check of a history whose test has already failed.
 const LATE_CHECK: Duration = Duration::from_secs(5);

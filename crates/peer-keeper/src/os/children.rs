@@ -6,7 +6,6 @@ use std::os::fd::BorrowedFd;
 
 use serde::{Deserialize, Serialize};
 
-use super::credentials::Credentials;
 use super::process_tag::ProcessTag;
 
 /// Prepares the interception of a new process's system calls, for a disk or a clock. It runs in the keeper, and only it
@@ -15,6 +14,15 @@ pub type Interceptor = fn(&[u8]) -> io::Result<Interception>;
 
 /// Runs in the new process before that executes its program. It must not allocate, lock or unwind.
 pub type Interception = Box<dyn Fn() -> io::Result<()>>;
+
+/// The ids with which a process runs in place of those of its origin.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Credentials {
+    pub uid: u32,
+    pub gid: u32,
+    /// The supplementary groups.
+    pub groups: Vec<u32>,
+}
 
 /// Describes a process to spawn. The new process becomes the leader of its own session and process group.
 pub(crate) struct SpawnPlan<'a> {

@@ -5,7 +5,7 @@ use std::io;
 use rustix::process::{Gid, Uid, dumpable_behavior, set_dumpable_behavior};
 use rustix::thread::{self, CapabilitySet, CapabilitySets};
 
-use crate::os::credentials::Credentials;
+use crate::os::children::Credentials;
 
 /// A change of user that a new process can make without allocating.
 pub(super) struct Switch {
