@@ -4,21 +4,16 @@
 //! A `Device` is the handle to one disk, and reports what happens to it as `Event`s. The module `crash` has the states
 //! that a power loss can leave, as plain data. Disks need Linux with glibc; elsewhere a `Device` cannot be created. Use
 //! this crate only through `peer`: its own interface changes without notice.
+#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 #![cfg_attr(not(linux_backend), allow(unused, reason = "no disk exists there"))]
 
-#[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 pub mod crash;
-#[doc(hidden)]
 mod event;
 #[cfg(not(linux_backend))]
-#[doc(hidden)]
 mod none;
 #[cfg(linux_backend)]
-#[doc(hidden)]
 mod os;
 #[cfg(linux_backend)]
-#[doc(hidden)]
 mod simulated;
 
 pub use event::{Event, Moment, Observer, SyncFollower, SyncHold};

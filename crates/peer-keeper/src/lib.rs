@@ -4,12 +4,10 @@
 //! The origin starts its own executable as the keeper, which calls [`serve`] before `main`. The module `wire` has the
 //! messages between the two. The origin also uses a part of `os`, for example to kill the peers of a keeper that has died.
 //! Use this crate only through `peer`: its own interface changes without notice.
+#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 
-#[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 pub mod os;
 
-#[doc(hidden)]
 pub mod wire;
 
 mod keeper;

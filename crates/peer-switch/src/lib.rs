@@ -5,31 +5,21 @@
 //! has the origin's handle to it. This crate also replaces `connect`, `bind` and the sending functions of the C library,
 //! so that the test's own sockets can reach the hosts. Use it only through `peer`: its own interface changes without
 //! notice.
+#![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 
 mod capture;
-#[doc(hidden)]
 pub mod forward;
-#[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 pub mod forwarder;
-#[doc(hidden)]
-#[allow(missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 pub mod frame;
 mod link;
-#[doc(hidden)]
 pub mod network;
-#[doc(hidden)]
 mod os;
-#[doc(hidden)]
 pub mod protocol;
-#[doc(hidden)]
 pub mod rule;
 mod serve;
-#[doc(hidden)]
 pub mod subnet;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod traffic;
 
 pub use os::redirect_thread;
