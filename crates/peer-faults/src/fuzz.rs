@@ -12,10 +12,10 @@ pub use packets::packets;
 pub use vdso::vdso;
 
 /// A fuzz target. It returns whether the decoder accepted anything.
-pub type Target = fn(&[u8]) -> bool;
+pub type FuzzTarget = fn(&[u8]) -> bool;
 
 /// The fuzz targets, by the names of their binaries.
-pub const TARGETS: &[(&str, Target)] = &[
+pub const TARGETS: &[(&str, FuzzTarget)] = &[
     ("crash_states", crash_states),
     ("histories", histories),
     ("packets", packets),

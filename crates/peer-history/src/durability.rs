@@ -20,7 +20,7 @@ use super::operation::Operation;
 const LISTED: usize = 4;
 
 /// The index of a successful read of all elements, and its elements.
-pub(super) type Read<'a, T> = (usize, Vec<&'a T>);
+pub(super) type FullRead<'a, T> = (usize, Vec<&'a T>);
 
 pub(super) struct Durability<'a, I, O, T> {
     operations: &'a [&'a Operation<I, O>],
@@ -31,7 +31,7 @@ pub(super) struct Durability<'a, I, O, T> {
     /// For each acknowledged element, its first acknowledged add.
     acknowledged: HashMap<&'a T, usize>,
     adds: &'a [(usize, &'a T)],
-    reads: Vec<Read<'a, T>>,
+    reads: Vec<FullRead<'a, T>>,
 }
 
 impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
@@ -40,7 +40,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         operations: &'a [&'a Operation<I, O>],
         noun: &'static str,
         adds: &'a [(usize, &'a T)],
-        reads: Vec<Read<'a, T>>,
+        reads: Vec<FullRead<'a, T>>,
     ) -> Self {
         let mut durability =
             Self { operations, noun, certain: HashMap::new(), acknowledged: HashMap::new(), adds, reads: Vec::new() };
@@ -78,7 +78,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
     }
 
     /// Returns the elements that `read` should have, in the order in which they became certain.
-    fn missing(&self, (read, elements): &Read<'a, T>) -> Vec<&'a T> {
+    fn missing(&self, (read, elements): &FullRead<'a, T>) -> Vec<&'a T> {
         let present: HashSet<&T> = elements.iter().copied().collect();
         let is_due = |first: &usize| self.operations[*first].precedes(self.operations[*read]);
         let mut seen = HashSet::new();
@@ -89,7 +89,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
         missing
     }
 
-    fn loss(&self, read: &Read<'a, T>, counted: &[&Read<'a, T>]) -> Option<Finding> {
+    fn loss(&self, read: &FullRead<'a, T>, counted: &[&FullRead<'a, T>]) -> Option<Finding> {
         let (lost, noun) = (self.missing(read), self.noun);
         let first = *lost.first()?;
         let was_acknowledged = |element: &T| {
@@ -128,7 +128,7 @@ impl<'a, I, O, T: Debug + Eq + Hash> Durability<'a, I, O, T> {
 
     fn incomplete_clients(&self) -> Vec<Doubt> {
         let last: BTreeMap<_, _> = self.reads.iter().map(|read| (self.operations[read.0].client, read)).collect();
-        let doubt = |(client, read): (usize, &Read<'a, T>)| {
+        let doubt = |(client, read): (usize, &FullRead<'a, T>)| {
             let missing = Some(self.missing(read).len()).filter(|missing| *missing > 0)?;
             Some(Doubt::IncompleteRead { client, key: self.operations[read.0].key.clone(), missing })
         };

@@ -103,7 +103,7 @@ fn text(operation: &Op<KeyValue>) -> &str {
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Action<'a> {
+enum KeyValueAction<'a> {
     Is(StateId),
     Store(StateId),
     Append(&'a str),
@@ -116,7 +116,7 @@ struct Store<'a> {
     /// Assigns a state number to each value that is a prefix of a reply. Such a value is stored as a pair: the index of
     /// the first reply that starts with the value, and the value's length.
     prefixes: Numbering<(usize, usize)>,
-    actions: Numbering<Action<'a>>,
+    actions: Numbering<KeyValueAction<'a>>,
     /// Caches the state that results from an append, keyed by the previous state and the action.
     appended: HashMap<(StateId, usize), StateId>,
 }
@@ -149,10 +149,10 @@ impl Store<'_> {
 impl Machine for Store<'_> {
     fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
         match self.actions.values[action] {
-            Action::Is(value) => (state == value).then_some(state),
-            Action::Store(value) => Some(value),
-            Action::Append(_) if state == UNSEEN => Some(UNSEEN),
-            Action::Append(end) => self.appended.get(&(state, action)).copied().or_else(|| {
+            KeyValueAction::Is(value) => (state == value).then_some(state),
+            KeyValueAction::Store(value) => Some(value),
+            KeyValueAction::Append(_) if state == UNSEEN => Some(UNSEEN),
+            KeyValueAction::Append(end) => self.appended.get(&(state, action)).copied().or_else(|| {
                 let (reply, length) = self.prefixes.values[state];
                 let next = self.state(&[&self.replies[reply][..length], end].concat());
                 self.appended.insert((state, action), next);
@@ -175,14 +175,14 @@ impl Translation for Store<'_> {
         let operation = self.operations[operation];
         let value = text(operation);
         let action = match operation.input {
-            Get => Action::Is(self.state(value)),
-            Put(_) => Action::Store(self.state(value)),
+            Get => KeyValueAction::Is(self.state(value)),
+            Put(_) => KeyValueAction::Store(self.state(value)),
             Append(_) if operation.is_ok() || self.replies.iter().any(|reply| reply.contains(value)) => {
-                Action::Append(value)
+                KeyValueAction::Append(value)
             }
             Append(_) => return None,
         };
-        (operation.is_ok() || action != Action::Store(UNSEEN)).then(|| self.actions.add(action))
+        (operation.is_ok() || action != KeyValueAction::Store(UNSEEN)).then(|| self.actions.add(action))
     }
 
     fn clues(&self, wrong: usize, _: &BTreeSet<StateId>) -> Vec<Clue> {

@@ -136,7 +136,7 @@ fn written<V>(operation: &RegisterOp<V>) -> Option<Option<&V>> {
 const UNSEEN: StateId = StateId::MAX;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Action {
+enum RegisterAction {
     Store(StateId),
     /// Changes the state from the first value to the second. The action is impossible if the current state is not the
     /// first value. A read is modelled as a swap of a value with itself.
@@ -150,15 +150,15 @@ struct Register<'a, V> {
     operations: &'a [&'a RegisterOp<V>],
     values: Numbering<Option<&'a V>>,
     has_mismatch: bool,
-    actions: Numbering<Action>,
+    actions: Numbering<RegisterAction>,
 }
 
 impl<V> Machine for Register<'_, V> {
     fn step(&mut self, state: StateId, action: usize) -> Option<StateId> {
         match self.actions.values[action] {
-            Action::Store(new) => Some(new),
-            Action::Swap(old, new) if state == old => Some(new),
-            Action::IsNot(other) if state != other => Some(state),
+            RegisterAction::Store(new) => Some(new),
+            RegisterAction::Swap(old, new) if state == old => Some(new),
+            RegisterAction::IsNot(other) if state != other => Some(state),
             _ => None,
         }
     }
@@ -178,11 +178,11 @@ impl<V: Eq + Hash> Translation for Register<'_, V> {
             // Skip an operation that got no reply and wrote a value that no operation read or expected. Such a write
             // could only explain a `Mismatch` reply, and this key has no such reply.
             (_, None) if new == UNSEEN && !self.has_mismatch => return None,
-            (Read, Some(Value(_) | Empty)) => Action::Swap(old, old),
-            (Write(_) | Delete, Some(Done) | None) => Action::Store(new),
-            (CompareAndSet(..), Some(Done) | None) => Action::Swap(old, new),
-            (CompareAndSet(..), Some(Mismatch)) => Action::IsNot(old),
-            _ => Action::Impossible,
+            (Read, Some(Value(_) | Empty)) => RegisterAction::Swap(old, old),
+            (Write(_) | Delete, Some(Done) | None) => RegisterAction::Store(new),
+            (CompareAndSet(..), Some(Done) | None) => RegisterAction::Swap(old, new),
+            (CompareAndSet(..), Some(Mismatch)) => RegisterAction::IsNot(old),
+            _ => RegisterAction::Impossible,
         }))
     }
 

@@ -5,14 +5,14 @@ use peer_disk::crash::{Recipe, Snapshot};
 /// The number of crash points in one pass through the workload.
 const PASS: usize = 64;
 
-pub(super) struct Plan {
+pub(super) struct StatePlan {
     /// The index of a crash point, and the recipe for one of its states.
     pub(super) states: Vec<(usize, Recipe)>,
     /// The number of syncs that have more states than the plan takes.
     pub(super) sampled: usize,
 }
 
-impl Plan {
+impl StatePlan {
     /// The last snapshot is the end of the workload. The first state is that snapshot without any loss, which tests the
     /// check itself.
     ///
@@ -62,7 +62,7 @@ pub(super) mod tests {
     #[test]
     fn a_short_budget_reaches_all_parts_of_the_workload_and_torn_states() {
         let snapshot = overwritten(6);
-        let Plan { states, sampled } = Plan::new(&[&snapshot; 640], 1, 10);
+        let StatePlan { states, sampled } = StatePlan::new(&[&snapshot; 640], 1, 10);
         assert_eq!((states[0], states.len(), sampled), ((639, Recipe::LOSE_NOTHING), 6400, 639));
         assert!(states[1..=64].iter().any(|(point, _)| *point > 600));
         assert!(states[..200].iter().any(|(_, recipe)| (1..6).contains(&recipe.losses(&snapshot).len())));

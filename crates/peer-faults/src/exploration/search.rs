@@ -15,7 +15,7 @@ use peer_runtime::verdicts::caveat::Doubt;
 use super::checker::{self, Checked, Checker, Running};
 use super::coverage::Coverage;
 use super::finding::{Finding, describe, error, io_error, unused_state};
-use super::plan::Plan;
+use super::plan::StatePlan;
 use super::saved::{self, SavedState};
 use super::shrink::shrink;
 
@@ -52,7 +52,7 @@ impl Search<'_> {
     pub(super) async fn run(&self) -> Result<Coverage, Error> {
         let (Recording { points, syncs, .. }, Settings { seed, states_per_sync, .. }) =
             (&self.recording, self.settings);
-        let plan = Plan::new(&Vec::from_iter(points.iter().map(|point| &point.snapshot)), seed, states_per_sync);
+        let plan = StatePlan::new(&Vec::from_iter(points.iter().map(|point| &point.snapshot)), seed, states_per_sync);
         let mut coverage = Coverage {
             syncs: *syncs,
             unrecorded: syncs + 1 - points.len(),
@@ -79,7 +79,7 @@ impl Search<'_> {
     }
 
     /// Returns the first state of the plan that fails within the budget.
-    async fn find(&self, plan: &Plan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
+    async fn find(&self, plan: &StatePlan, coverage: &mut Coverage) -> Result<Option<Bad>, Error> {
         let (began, deadline) = (timeouts::now(), Deadline::of_user(self.settings.budget));
         let (mut states, mut running, mut failed) =
             (plan.states.iter().enumerate(), Vec::<Running<'_, _>>::new(), Vec::new());

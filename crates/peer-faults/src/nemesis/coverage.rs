@@ -8,7 +8,7 @@ use peer_runtime::verdicts::incidents::Incidents;
 
 use super::schedule::{Step, listed};
 
-pub(super) struct Coverage<'a> {
+pub(super) struct FaultCoverage<'a> {
     incidents: &'a Incidents,
     steps: &'a [Step],
     is_drawn: bool,
@@ -22,7 +22,7 @@ pub(super) struct Coverage<'a> {
     missed: RefCell<HashMap<usize, Option<Caveat>>>,
 }
 
-impl<'a> Coverage<'a> {
+impl<'a> FaultCoverage<'a> {
     /// Raises the incidents in advance. In a drawn schedule, all steps that come from the same configured fault share one
     /// caveat. In a schedule file, each step has its own. `lanes` has the lane of each step.
     pub(super) fn new(incidents: &'a Incidents, steps: &'a [Step], is_drawn: bool, lanes: &[Option<usize>]) -> Self {
@@ -84,7 +84,7 @@ mod tests {
     fn lines(is_drawn: bool, lanes: &[Option<usize>]) -> Vec<String> {
         let text = "peer schedule 3\nstart kill 0 for 2s\nstart pause 1 for 2s\nmute 2 for 1s\nend";
         let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
-        let coverage = Coverage::new(&incidents, &schedule.steps, is_drawn, lanes);
+        let coverage = FaultCoverage::new(&incidents, &schedule.steps, is_drawn, lanes);
         (0..3).for_each(|step| coverage.began(step));
         coverage.ran(0, &[].into(), &[].into());
         coverage.ran(1, &[0].into(), &[].into());
@@ -103,7 +103,7 @@ mod tests {
     fn a_trigger_without_an_effect_differs_from_one_that_never_fired() {
         let text = "peer schedule 4\nkill it for 1s when a\nkill it for 1s when b\nkill it for 1s when b\nend";
         let (incidents, schedule) = (Incidents::new(Default::default()), parse(text, |_| Ok(())).unwrap());
-        let coverage = Coverage::new(&incidents, &schedule.steps, true, &[]);
+        let coverage = FaultCoverage::new(&incidents, &schedule.steps, true, &[]);
         (1..3).for_each(|step| coverage.began(step));
         let lines: Vec<_> = incidents.unsettled().iter().map(ToString::to_string).collect();
         let not_fired = "the trigger `kill when \"a\"` of the nemesis never fired";

@@ -19,11 +19,11 @@ const OPTIONS: MatchOptions =
 pub(super) struct Damage {
     path: PathBuf,
     length: u64,
-    change: Change,
+    change: FileChange,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Change {
+enum FileChange {
     Flipped { byte: u64, bit: u64 },
     Truncated { to: u64 },
 }
@@ -60,8 +60,8 @@ pub(super) fn inflict(directory: &Path, pattern: &Pattern, harm: Harm, seed: u64
     let (path, metadata) = dice.take(&mut files);
     let (length, byte) = (metadata.len(), dice.share_of(metadata.len()));
     let change = match harm {
-        Harm::FlipBit => Change::Flipped { byte, bit: dice.below(8) },
-        Harm::Truncate => Change::Truncated { to: byte },
+        Harm::FlipBit => FileChange::Flipped { byte, bit: dice.below(8) },
+        Harm::Truncate => FileChange::Truncated { to: byte },
     };
     apply(&directory.join(&path), &metadata, change).map_err(about(&path))?;
     Ok(Ok(Damage { path, length, change }))
@@ -99,11 +99,11 @@ fn candidates(root: &Path, pattern: &Pattern) -> io::Result<(Vec<(PathBuf, Metad
     Ok((files, Miss(skipped)))
 }
 
-fn apply(path: &Path, listed: &Metadata, change: Change) -> io::Result<()> {
+fn apply(path: &Path, listed: &Metadata, change: FileChange) -> io::Result<()> {
     let file = open_for_writing(path, listed)?;
     match change {
-        Change::Truncated { to } => file.set_len(to),
-        Change::Flipped { byte, bit } => {
+        FileChange::Truncated { to } => file.set_len(to),
+        FileChange::Flipped { byte, bit } => {
             let mut value = [0];
             file.read_exact_at(&mut value, byte)?;
             file.write_all_at(&[value[0] ^ (1 << bit)], byte)
@@ -136,8 +136,10 @@ impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, length, change } = self;
         match change {
-            Change::Flipped { byte, bit } => write!(f, "flipped bit {bit} of byte {byte} in {path:?} ({length} bytes)"),
-            Change::Truncated { to } => write!(f, "truncated {path:?} from {length} to {to} bytes"),
+            FileChange::Flipped { byte, bit } => {
+                write!(f, "flipped bit {bit} of byte {byte} in {path:?} ({length} bytes)")
+            }
+            FileChange::Truncated { to } => write!(f, "truncated {path:?} from {length} to {to} bytes"),
         }
     }
 }

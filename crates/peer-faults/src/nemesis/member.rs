@@ -30,7 +30,7 @@ pub(super) struct Member {
 }
 
 /// The exclusive right to inject a fault into a node.
-pub(super) struct Turn<'a> {
+pub(super) struct NodeGuard<'a> {
     member: &'a Member,
     holds: MutexGuard<'a, Holds>,
 }
@@ -59,9 +59,9 @@ impl Member {
     }
 
     /// Returns `None` if the node is down for another reason than a fault.
-    pub(super) async fn turn(&self) -> Option<Turn<'_>> {
+    pub(super) async fn turn(&self) -> Option<NodeGuard<'_>> {
         let holds = self.holds.lock().await;
-        holds.accepts_faults(self.is_down()).then_some(Turn { member: self, holds })
+        holds.accepts_faults(self.is_down()).then_some(NodeGuard { member: self, holds })
     }
 
     /// Keeps the node down until `step` releases it, if it is down or goes down.
@@ -122,7 +122,7 @@ impl Member {
     }
 }
 
-impl Turn<'_> {
+impl NodeGuard<'_> {
     /// Records that `step` holds the node until [`Member::release`].
     pub(super) fn hold(&mut self, step: usize, hold: Hold) {
         self.holds.add(step, hold);

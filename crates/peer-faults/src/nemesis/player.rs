@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 use super::bad_fault::BadFault;
 use super::cluster::Cluster;
 use super::conductor::{Aimed, Conductor, Cue, EXTENSION, Start};
-use super::coverage::Coverage;
+use super::coverage::FaultCoverage;
 use super::evidence::{Evidence, Losses, error};
 use super::inject::Injector;
 use super::injection::Injection;
@@ -150,7 +150,7 @@ impl<'a> Player<'a> {
         injector: &Injector<'_>,
     ) -> (Result<(), Error>, Option<Result<(), Stall>>) {
         let Self { cluster, roles, recovery, trial, .. } = self;
-        let coverage = Coverage::new(cluster.scope.incidents(), &schedule.steps, *is_drawn, lanes);
+        let coverage = FaultCoverage::new(cluster.scope.incidents(), &schedule.steps, *is_drawn, lanes);
         let ((cues, inbox), curfew) = (mpsc::unbounded_channel(), Deadline::after(*time_limit));
         let conductor = Conductor {
             schedule,
@@ -186,7 +186,7 @@ impl<'a> Player<'a> {
         mut cues: mpsc::UnboundedReceiver<Cue>,
         steps: &[Step],
         injector: &Injector<'_>,
-        coverage: &Coverage<'_>,
+        coverage: &FaultCoverage<'_>,
     ) -> Result<(), Error> {
         let run = async |Cue { index, opens_episode, start }| {
             let step: &Step = &steps[index];

@@ -76,7 +76,7 @@ struct Rate {
     failed: usize,
 }
 
-pub(crate) struct Search {
+pub(crate) struct Shrinker {
     /// The failed schedule, with each step as it was played.
     whole: Schedule,
     /// How much longer than planned each step has taken, for example for its restart.
@@ -91,7 +91,7 @@ pub(crate) struct Search {
     rate: Rate,
 }
 
-impl Search {
+impl Shrinker {
     /// `suspects` are the faults of `planned` that began before its failure. The others are dropped without a run.
     pub(crate) fn new(planned: &Schedule, suspects: &[Injection], timing: Timing) -> Self {
         let (mut whole, mut delays) = (planned.clone(), BTreeMap::new());
@@ -240,7 +240,7 @@ mod tests {
 
     /// Searches with so many runs at once.
     fn shrink(whole: &Schedule, slots: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-        let (mut search, mut running) = (Search::new(whole, &injected(whole), TIMING), VecDeque::new());
+        let (mut search, mut running) = (Shrinker::new(whole, &injected(whole), TIMING), VecDeque::new());
         loop {
             while running.len() < slots
                 && let Some(job) = search.next(true)
@@ -293,7 +293,7 @@ mod tests {
     #[test]
     fn later_faults_go_without_a_run_and_the_last_suspect_is_tried_first() {
         let whole = read("kill 0 for 1s\nkill 1 for 1s\nkill 2 for 1s");
-        let search = Search::new(&whole, &injected(&whole)[..2], TIMING);
+        let search = Shrinker::new(&whole, &injected(&whole)[..2], TIMING);
         assert_eq!((search.result().faults.len(), search.result().is_complete), (2, false));
         assert_eq!(search.next(true).unwrap().schedule, read("kill 1 for 1s"));
     }

@@ -33,11 +33,11 @@ const TEXT: (usize, usize) = (8, 80);
 /// The first lines that the nodes have printed in one round, and the numbers of their syncs.
 #[derive(Default)]
 pub(crate) struct Log {
-    lines: Vec<Entry>,
+    lines: Vec<LogEntry>,
     syncs: BTreeMap<String, usize>,
 }
 
-struct Entry {
+struct LogEntry {
     text: String,
     rank: usize,
     at: Duration,
@@ -47,7 +47,7 @@ impl Log {
     pub(super) fn add(&mut self, sign: Sign<'_>, rank: usize, at: Duration) {
         match sign {
             Sign::Line(line) if self.lines.len() < LINES => {
-                self.lines.push(Entry { text: truncate::start(line, LINE_BYTES).to_owned(), rank, at });
+                self.lines.push(LogEntry { text: truncate::start(line, LINE_BYTES).to_owned(), rank, at });
             }
             Sign::Sync(Moment::After, path) => {
                 let pattern = pattern_of(path);
@@ -119,13 +119,13 @@ pub(super) struct Rare {
 }
 
 /// Groups the lines by their message. `most` is the greatest size of a rare group.
-fn grouped(lines: &[Entry], most: usize) -> Vec<Vec<&Entry>> {
-    let (mut similar, mut groups) = (BTreeMap::<usize, Vec<&Entry>>::new(), Vec::new());
+fn grouped(lines: &[LogEntry], most: usize) -> Vec<Vec<&LogEntry>> {
+    let (mut similar, mut groups) = (BTreeMap::<usize, Vec<&LogEntry>>::new(), Vec::new());
     for (line, sorted) in lines.iter().zip(log_groups::sort(lines.iter().map(|line| &*line.text))) {
         similar.entry(sorted.group).or_default().push(line);
     }
     for group in similar.into_values() {
-        let mut variants = BTreeMap::<String, Vec<&Entry>>::new();
+        let mut variants = BTreeMap::<String, Vec<&LogEntry>>::new();
         for line in group.iter().filter(|_| group.len() <= STATES * most) {
             variants.entry(pattern(&Logged::of(&line.text).message)).or_default().push(line);
         }
@@ -134,12 +134,12 @@ fn grouped(lines: &[Entry], most: usize) -> Vec<Vec<&Entry>> {
     groups
 }
 
-fn rare(lines: &[Entry], injected: &[Injection]) -> Vec<Rare> {
+fn rare(lines: &[LogEntry], injected: &[Injection]) -> Vec<Rare> {
     let nodes = lines.iter().map(|line| line.rank + 1).max().unwrap_or_default();
     let most = RARE * nodes * injected.len();
     let groups = grouped(lines, most);
-    let text_of = |group: &[&Entry]| {
-        let follows = |line: &&&Entry| injected.iter().any(|injection| may_cause(injection, line.at));
+    let text_of = |group: &[&LogEntry]| {
+        let follows = |line: &&&LogEntry| injected.iter().any(|injection| may_cause(injection, line.at));
         let text = (group.len() <= most).then(|| shared_text(group))??;
         // The text may be a part of a frequent message, too.
         let matching = groups.iter().filter(|other| other.len() > most && other[0].text.contains(&text));
@@ -147,7 +147,7 @@ fn rare(lines: &[Entry], injected: &[Injection]) -> Vec<Rare> {
     };
     let (mut rare, mut next_of_node) = (Vec::new(), HashMap::new());
     for (group, (text, follows_faults)) in groups.iter().filter_map(|group| Some((group, text_of(group)?))) {
-        let of = |line: &&Entry| Rare {
+        let of = |line: &&LogEntry| Rare {
             text: text.clone(),
             rank: line.rank,
             at: line.at,
@@ -164,7 +164,7 @@ fn rare(lines: &[Entry], injected: &[Injection]) -> Vec<Rare> {
 }
 
 /// Returns the longest run of words that all these lines have in their message. Words with digits are values.
-fn shared_text(group: &[&Entry]) -> Option<String> {
+fn shared_text(group: &[&LogEntry]) -> Option<String> {
     let message = Logged::of(&group[0].text).message;
     let words: Vec<&str> = message.split(' ').collect();
     let is_shared = |text: &str| group.iter().all(|line| line.text.contains(text));

@@ -10,12 +10,12 @@ use crate::nemesis::shrink::Job;
 
 #[derive(Default)]
 pub(super) struct Agenda {
-    state: Mutex<State>,
+    state: Mutex<AgendaState>,
     changed: Condvar,
 }
 
 #[derive(Default)]
-struct State {
+struct AgendaState {
     /// The findings that are being shrunk, each with its index. They take turns.
     findings: VecDeque<(usize, Arc<Shrinking>)>,
     /// How many runs are under way. Each of them may lead to further jobs.

@@ -25,7 +25,7 @@ use super::cause::Cause;
 use super::evidence::add_replay;
 use super::rerun::{Ran, Voice, discard};
 use super::shrinking::Shrinking;
-use super::tally::{Round, Tally};
+use super::tally::{PlayedRound, Tally};
 use crate::nemesis::{Effects, Fitness, Guide, Hunt, SHRINK, Sightings, Trial, shrink_limit};
 use crate::seed::Drawing;
 
@@ -198,7 +198,7 @@ impl Rounds<'_> {
         self.tally.lock().untested.add(effects, round == 1);
         let faults = injected.iter().map(|injection| injection.circumstances()).collect();
         let has_failed = ran.cause.is_some() && !is_inconclusive;
-        self.tally.lock().count(Round {
+        self.tally.lock().count(PlayedRound {
             faults,
             events: sightings.counts(),
             operations: ran.trial.operations(),

@@ -12,7 +12,7 @@ use peer_runtime::verdicts::warning::Warning;
 use super::cause::Cause;
 use super::rerun::{Ran, Voice, discard};
 use crate::nemesis::Trial;
-use crate::nemesis::shrink::{Job, Outcome, Search};
+use crate::nemesis::shrink::{Job, Outcome, Shrinker};
 
 /// How many other causes get a bundle while a schedule is shrunk.
 const OTHER_FAILURES: usize = 5;
@@ -23,11 +23,11 @@ pub(super) struct Shrinking {
     /// No probe begins after the first of these times, and no measurement after the second.
     probes_end: Deadline,
     end: Deadline,
-    state: Mutex<State>,
+    state: Mutex<ShrinkingState>,
 }
 
-struct State {
-    search: Search,
+struct ShrinkingState {
+    search: Shrinker,
     running: usize,
     /// The other causes that have a bundle.
     others: Vec<Cause>,
@@ -41,17 +41,17 @@ impl Shrinking {
             // Further passes would cause this failure by themselves.
             timing.room = Duration::ZERO;
         }
-        let search = Search::new(&ran.trial.plan.get()?.schedule, &ran.suspects(), timing);
+        let search = Shrinker::new(&ran.trial.plan.get()?.schedule, &ran.suspects(), timing);
         Some(Self {
             cause: ran.cause.clone()?,
             seed: ran.trial.seed.get().copied(),
             probes_end: Deadline::after(limit / 2),
             end: Deadline::after(limit),
-            state: Mutex::new(State { search, running: 0, others: Vec::new() }),
+            state: Mutex::new(ShrinkingState { search, running: 0, others: Vec::new() }),
         })
     }
 
-    fn next(&self, state: &State) -> Option<Job> {
+    fn next(&self, state: &ShrinkingState) -> Option<Job> {
         state.search.next(!self.probes_end.left().is_zero()).filter(|_| !self.end.left().is_zero())
     }
 

@@ -23,7 +23,7 @@ pub(super) struct Tally {
 }
 
 /// What one round has done.
-pub(super) struct Round {
+pub(super) struct PlayedRound {
     /// The name, the roles and the event of each fault.
     pub(super) faults: Vec<[String; 3]>,
     /// How often each rare message and each sync has occurred.
@@ -37,7 +37,7 @@ impl Tally {
         Self { summary, untested: Untested::default(), causes: Vec::new() }
     }
 
-    pub(super) fn count(&mut self, Round { faults, events, operations, has_failed }: Round) {
+    pub(super) fn count(&mut self, PlayedRound { faults, events, operations, has_failed }: PlayedRound) {
         let summary = &mut self.summary;
         summary.rounds += 1;
         summary.failed += usize::from(has_failed);
@@ -101,13 +101,13 @@ mod tests {
     #[test]
     fn a_fault_counts_each_time_but_its_round_once() {
         let (mut tally, kill) = (Tally::new(Campaign::default()), |role: &str| ["kill", role, ""].map(String::from));
-        tally.count(Round {
+        tally.count(PlayedRound {
             faults: vec![kill("leader"), kill(""), kill("leader")],
             events: [].into(),
             operations: 5,
             has_failed: true,
         });
-        tally.count(Round { faults: vec![kill("leader")], events: [].into(), operations: 2, has_failed: false });
+        tally.count(PlayedRound { faults: vec![kill("leader")], events: [].into(), operations: 2, has_failed: false });
         let Campaign { rounds, failed, faults, operations, meetings, .. } = tally.summary;
         assert_eq!([rounds, failed, faults, operations], [2, 1, 4, 7]);
         assert!(meetings.iter().map(|it| [it.count, it.rounds, it.failed]).eq([[3, 2, 1], [1, 1, 1]]));
@@ -118,7 +118,7 @@ mod tests {
         let mut tally = Tally::new(Campaign::default());
         for number in 0..1_200_usize {
             let name: String = number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'g')).collect();
-            tally.count(Round {
+            tally.count(PlayedRound {
                 faults: vec![[name.clone(), String::new(), String::new()]],
                 events: [(name.clone(), 1)].into(),
                 operations: 0,

@@ -73,7 +73,7 @@ pub(super) fn all(versions: &Versions<'_>, isolation: Isolation) -> Dependencies
         let order: Vec<Append> = list.order.iter().filter_map(|value| list.append_of(*value)).collect();
         let is_unread = |append: &&Append| append.position.is_none() && versions.is_committed(append.transaction);
         let unread: Vec<Append> = list.appends.iter().filter(is_unread).copied().collect();
-        let key = Key { number, list, order, unread };
+        let key = KeyDependencies { number, list, order, unread };
         all.add_writes(&key);
         if isolation >= Isolation::Snapshot {
             all.add_missed_writes(&key);
@@ -85,7 +85,7 @@ pub(super) fn all(versions: &Versions<'_>, isolation: Isolation) -> Dependencies
     all
 }
 
-struct Key<'a> {
+struct KeyDependencies<'a> {
     number: usize,
     list: &'a List<'a>,
     /// The appends of the longest read.
@@ -107,7 +107,7 @@ impl Dependencies {
     }
 
     /// Adds the dependencies on the writer of each value: those of the next writer, and those of its readers.
-    fn add_writes(&mut self, key: &Key<'_>) {
+    fn add_writes(&mut self, key: &KeyDependencies<'_>) {
         let list = key.number;
         for (one, next) in key.order.iter().zip(key.order.iter().skip(1)) {
             let reason = Reason::Followed { list, earlier: one.value, later: next.value };
@@ -127,7 +127,7 @@ impl Dependencies {
     }
 
     /// Adds the dependencies from each reader to the writers of the next version.
-    fn add_missed_writes(&mut self, key: &Key<'_>) {
+    fn add_missed_writes(&mut self, key: &KeyDependencies<'_>) {
         let (list, mut latest_readers) = (key.number, Vec::new());
         let missed = |append: &Append| Reason::Missed { list, value: append.value };
         for read in &key.list.reads {

@@ -8,7 +8,7 @@ use super::versions::{Append, List, Read, Versions};
 
 pub(super) fn check(versions: &Versions<'_>, list: &List<'_>, isolation: Isolation, anomalies: &mut Anomalies) {
     let Some(longest) = list.reads.iter().find(|read| read.values.len() == list.order.len()) else { return };
-    let mut key = Key { versions, list, name: list.key.escape_debug().to_string(), anomalies };
+    let mut key = KeyReads { versions, list, name: list.key.escape_debug().to_string(), anomalies };
     // The values of any other read are among those of the longest one, unless the two are incompatible.
     key.values(longest);
     key.read_before_repetition();
@@ -29,14 +29,14 @@ pub(super) fn check(versions: &Versions<'_>, list: &List<'_>, isolation: Isolati
     }
 }
 
-struct Key<'a, 'b> {
+struct KeyReads<'a, 'b> {
     versions: &'a Versions<'a>,
     list: &'a List<'a>,
     name: String,
     anomalies: &'b mut Anomalies,
 }
 
-impl Key<'_, '_> {
+impl KeyReads<'_, '_> {
     /// Checks that each value of a read was appended once, by a transaction that may have committed, and in its order.
     fn values(&mut self, read: &Read<'_>) {
         let (name, reader, mut seen) = (&self.name, read.transaction, HashSet::new());

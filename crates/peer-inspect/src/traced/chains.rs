@@ -20,7 +20,7 @@ use peer_base::diag::hang::{Activity, Chain, Cycle, End, Link, Party};
 use peer_base::util::sort;
 
 use super::actor::{Progress, WaitKind};
-use super::graph::{Edge, Graph, Holder, Id, Key};
+use super::graph::{ActorId, Edge, Graph, Holder, Key};
 
 /// `LONGEST` is the maximum number of actors in a chain. `UNORDERED` is the maximum number in a list of waiters or
 /// possible holders.
@@ -31,7 +31,7 @@ const UNORDERED: usize = 4;
 #[derive(Default)]
 pub(super) struct Followed {
     pub(super) chain: Chain,
-    pub(super) actors: Vec<Id>,
+    pub(super) actors: Vec<ActorId>,
     pub(super) cycle: Option<usize>,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct Chains<'a> {
     pub(super) graph: &'a Graph<'a>,
     pub(super) cycles: Vec<Cycle>,
     /// Maps each member of a cycle to the cycle's index in `cycles`.
-    pub(super) members: HashMap<Id, usize>,
+    pub(super) members: HashMap<ActorId, usize>,
 }
 
 impl<'a> Chains<'a> {
@@ -55,13 +55,13 @@ impl<'a> Chains<'a> {
         chains
     }
 
-    fn party(&self, id: Id, link: Option<Link>) -> Option<Party> {
+    fn party(&self, id: ActorId, link: Option<Link>) -> Option<Party> {
         self.graph.actor(id).party(self.graph.nodes[id.0].id, link)
     }
 
     /// Converts actors to `Party` values for a report. Omits duplicates and those in `known`. Returns at most
     /// `UNORDERED` values.
-    fn distinct(&self, actors: impl Iterator<Item = Id>, known: &[Party]) -> Vec<Party> {
+    fn distinct(&self, actors: impl Iterator<Item = ActorId>, known: &[Party]) -> Vec<Party> {
         let mut seen = HashSet::new();
         let parties = actors.filter(|id| seen.insert((id.0, self.graph.actor(*id).frames.as_ptr())));
         let mut all: Vec<Party> = parties.filter_map(|id| self.party(id, None)).collect();
@@ -73,7 +73,7 @@ impl<'a> Chains<'a> {
     }
 
     /// Builds the wait chain that starts at an actor.
-    pub(super) fn behind_actor(&self, id: Id) -> Followed {
+    pub(super) fn behind_actor(&self, id: ActorId) -> Followed {
         let mut followed = Followed::default();
         if let Some(edge) = self.visit(id, None, &mut followed) {
             self.follow(edge, &mut followed);
@@ -115,7 +115,7 @@ impl<'a> Chains<'a> {
 
     /// Adds an actor to the chain, and returns the edge to follow next. That edge never leads back over the connection
     /// through which the actor was reached.
-    fn visit(&self, id: Id, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
+    fn visit(&self, id: ActorId, by: Option<Edge>, followed: &mut Followed) -> Option<Edge> {
         followed.actors.push(id);
         followed.chain.parties.extend(self.party(id, by.map(|edge| edge.link)));
         if let Some(cycle) = self.members.get(&id) {

@@ -9,7 +9,7 @@ use peer_base::diag::hang::{Activity, Chain, Hang, Request};
 
 use super::actor::{Actor, Progress, WaitKind};
 use super::chains::{Chains, Followed};
-use super::graph::{Graph, Id, NodeState};
+use super::graph::{ActorId, Graph, NodeState};
 use super::requests::Clients;
 use crate::view::Functions;
 
@@ -21,7 +21,7 @@ mod tests;
 pub(super) struct Findings {
     pub(super) hang: Hang,
     /// The reasons why each actor is of interest. Each text completes the phrase "a task that ...".
-    pub(super) marks: HashMap<Id, Vec<&'static str>>,
+    pub(super) marks: HashMap<ActorId, Vec<&'static str>>,
 }
 
 impl Findings {
@@ -45,7 +45,7 @@ impl Findings {
             });
         }
         for (node, function) in &functions.in_flight {
-            let runs_it = |(id, actor): &(Id, &Actor)| {
+            let runs_it = |(id, actor): &(ActorId, &Actor)| {
                 *nodes[id.0].id.name == **node && actor.frames.iter().any(|frame| frame.is_part_of(function))
             };
             // `runs_it` also matches tasks and threads that the remote function spawned. Prefer the actor that runs the
@@ -61,7 +61,7 @@ impl Findings {
         findings
     }
 
-    fn mark(&mut self, id: Id, text: &'static str) {
+    fn mark(&mut self, id: ActorId, text: &'static str) {
         let marks = self.marks.entry(id).or_default();
         if !marks.contains(&text) {
             marks.push(text);

@@ -29,10 +29,10 @@ pub(super) struct NodeState<'a> {
 }
 
 /// Identifies an actor by the index of its node and its index within that node.
-pub(super) type Id = (usize, usize);
+pub(super) type ActorId = (usize, usize);
 
 /// A cycle in the wait-for graph. Each actor is paired with its edge to the next actor.
-type Ring = Vec<(Id, Edge)>;
+type Ring = Vec<(ActorId, Edge)>;
 
 /// A resource that an actor can wait for, with the index of the resource's node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -53,7 +53,7 @@ pub(super) struct Edge {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
-    pub(super) id: Id,
+    pub(super) id: ActorId,
     pub(super) is_guess: bool,
     /// Whether the holder only waits for more data on the connection. Such a holder is not working on a request, so it
     /// is not expected to send an answer.
@@ -69,7 +69,7 @@ pub(super) struct Graph<'a> {
     /// visible in memory.
     holders: HashMap<Key, Vec<Holder>>,
     /// The first outgoing edge of each actor that has one, ordered by actor.
-    waiters: Vec<(Id, Edge)>,
+    waiters: Vec<(ActorId, Edge)>,
 }
 
 impl<'a> Graph<'a> {
@@ -99,18 +99,18 @@ impl<'a> Graph<'a> {
         Self { holders, ..graph }
     }
 
-    pub(super) fn actors(&self) -> impl Iterator<Item = (Id, &'a Actor)> + use<'a> {
+    pub(super) fn actors(&self) -> impl Iterator<Item = (ActorId, &'a Actor)> + use<'a> {
         let of_node = |(node, state): (usize, &'a NodeState<'a>)| {
             state.actors.iter().enumerate().map(move |(at, actor)| ((node, at), actor))
         };
         self.nodes.iter().enumerate().flat_map(of_node)
     }
 
-    pub(super) fn actor(&self, (node, at): Id) -> &'a Actor {
+    pub(super) fn actor(&self, (node, at): ActorId) -> &'a Actor {
         &self.nodes[node].actors[at]
     }
 
-    fn add_holder(&mut self, id: Id) {
+    fn add_holder(&mut self, id: ActorId) {
         let actor = self.actor(id);
         // A task that awaits a reply on a `oneshot` channel does not count as holding that channel's sender. The task
         // has sent the sender away with its request, but its memory may still contain a stale copy.
@@ -138,7 +138,7 @@ impl<'a> Graph<'a> {
         }
     }
 
-    fn is_reader(&self, id: Id, endpoint: Endpoint) -> bool {
+    fn is_reader(&self, id: ActorId, endpoint: Endpoint) -> bool {
         let actor = self.actor(id);
         let mut resources = actor.waits.iter().filter_map(|wait| wait.resource).peekable();
         // An actor that waits on a socket with unread data must be waiting to write, not to read.
@@ -187,7 +187,7 @@ impl<'a> Graph<'a> {
 
     /// Returns an edge for each of the actor's waits that has a known target. Waits for a contended resource, such as a
     /// lock, come first. Waits for I/O come last.
-    pub(super) fn edges(&self, id: Id) -> Vec<Edge> {
+    pub(super) fn edges(&self, id: ActorId) -> Vec<Edge> {
         let mut waits: Vec<_> = self.actor(id).waits.iter().filter_map(|it| Some((it.kind, it.resource?))).collect();
         sort::by_key(&mut waits, |wait| *wait);
         let edge = |(kind, resource)| match kind {
@@ -198,7 +198,7 @@ impl<'a> Graph<'a> {
     }
 
     /// Returns a connection on which the actor waits, and which it has opened to a process that is not in the graph.
-    pub(super) fn way_outside(&self, id: Id) -> Option<Endpoint> {
+    pub(super) fn way_outside(&self, id: ActorId) -> Option<Endpoint> {
         let waits = self.actor(id).waits.iter().filter(|wait| wait.kind == WaitKind::Io);
         let mut endpoints = waits.filter_map(|wait| Some(self.endpoint(id.0, wait.resource?)?.0));
         endpoints.find(|own| self.nodes[id.0].sockets.listener(own.local).is_none())
@@ -209,7 +209,7 @@ impl<'a> Graph<'a> {
     }
 
     /// Returns the actors that wait for the resource `key`. Only each actor's first edge counts.
-    pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = Id> {
+    pub(super) fn waiters(&self, key: Key) -> impl Iterator<Item = ActorId> {
         self.waiters.iter().filter(move |(_, edge)| edge.key == key).map(|(id, _)| *id)
     }
 
@@ -219,7 +219,7 @@ impl<'a> Graph<'a> {
         for tolerated in [None, Some(WayOut::Timer), Some(WayOut::Other)] {
             let stuck = self.stuck(tolerated);
             for start in &stuck {
-                let next = |(_, edge): &(Id, Edge)| {
+                let next = |(_, edge): &(ActorId, Edge)| {
                     let holder = self.holders(edge.key).first()?.id;
                     Some((holder, edge_of(&stuck, holder)?))
                 };
@@ -237,7 +237,7 @@ impl<'a> Graph<'a> {
 
     /// Returns whether both ends of one connection in the cycle wait for data, as in a proxy or a duplex link. Such a
     /// cycle is not a deadlock, because a pending request would show up as unread data.
-    fn has_idle_connection(&self, cycle: &[(Id, Edge)]) -> bool {
+    fn has_idle_connection(&self, cycle: &[(ActorId, Edge)]) -> bool {
         let reads = |end: &Endpoint| self.socket(*end).is_some_and(|socket| !socket.has_unread_data);
         let readers: HashSet<Endpoint> = cycle.iter().filter_map(|(_, edge)| edge.from).filter(reads).collect();
         readers.iter().any(|end| readers.contains(&end.other()))
@@ -245,7 +245,7 @@ impl<'a> Graph<'a> {
 
     /// Returns the actors whose waits can never end. A wait that has a `WayOut`, such as a timeout, still counts as
     /// endless if its `WayOut` is less than or equal to `tolerated`.
-    fn stuck(&self, tolerated: Option<WayOut>) -> Vec<(Id, Edge)> {
+    fn stuck(&self, tolerated: Option<WayOut>) -> Vec<(ActorId, Edge)> {
         let mut stuck = self.waiters.clone();
         stuck.retain(|(id, _)| self.actor(*id).is_still() && way_out(self.actor(*id)) <= tolerated);
         // A resource may become free if one of its holders can continue. The actors that wait for that resource can
@@ -277,7 +277,7 @@ impl<'a> Graph<'a> {
 }
 
 /// Finds the edge of an actor in a list that is ordered by actor.
-fn edge_of(waiters: &[(Id, Edge)], id: Id) -> Option<Edge> {
+fn edge_of(waiters: &[(ActorId, Edge)], id: ActorId) -> Option<Edge> {
     waiters.binary_search_by_key(&id, |(id, _)| *id).ok().map(|at| waiters[at].1)
 }
 

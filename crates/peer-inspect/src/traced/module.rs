@@ -12,7 +12,7 @@ use peer_base::util::mutex::Mutex;
 
 use super::names::{Lines, Names};
 use super::sample::Sample;
-use super::sections::{Elf, section};
+use super::sections::{MappedElf, section};
 use super::symbols::Symbols;
 use super::tasks::TaskTypes;
 use super::units::Units;
@@ -22,7 +22,7 @@ use crate::os::{Proc, procfs};
 /// An executable or a shared library. It stays mapped and parsed until this process exits, because most failures in a
 /// run need the same files.
 pub(super) struct Module {
-    object: Elf,
+    object: MappedElf,
     symbols: OnceLock<Symbols>,
     units: OnceLock<Units>,
     names: OnceLock<Mutex<Names>>,

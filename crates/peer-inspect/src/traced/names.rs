@@ -9,7 +9,7 @@ use addr2line::gimli::{DebugAranges, Dwarf, Section};
 use peer_base::diag::location::Location;
 use peer_base::diag::stack_frame::{StackFrame, is_users_file, released_package};
 
-use super::sections::{Elf, section};
+use super::sections::{MappedElf, section};
 use super::symbols::{Symbols, demangled};
 use super::units::{self, Data, Unit, Units};
 
@@ -25,7 +25,7 @@ pub(super) enum Lines {
 }
 
 pub(super) struct Names {
-    object: Elf,
+    object: MappedElf,
     symbols: &'static Symbols,
     units: &'static Units,
     /// The directory in which `main` was compiled. `None` if `main` has no line tables.
@@ -40,7 +40,7 @@ pub(super) struct Names {
 }
 
 impl Names {
-    pub(super) fn of(object: Elf, symbols: &'static Symbols, units: &'static Units) -> Self {
+    pub(super) fn of(object: MappedElf, symbols: &'static Symbols, units: &'static Units) -> Self {
         let main = symbols.paths(None).find(|(_, path)| path.starts_with(b"4main"));
         let root = main.and_then(|(main, _)| units.at_address(main)).map(units::directory);
         let (contexts, kinds, dependencies, known) = Default::default();

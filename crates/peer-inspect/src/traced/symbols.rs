@@ -6,7 +6,7 @@ use std::ffi::CStr;
 use object::NativeEndian;
 use object::elf::{STT_FUNC, Sym64};
 
-use super::sections::{Elf, section};
+use super::sections::{MappedElf, section};
 
 /// The size of the address range that one bucket of functions covers, in bytes.
 const BUCKET: u64 = 16 << 10;
@@ -18,7 +18,7 @@ pub(super) struct Symbols {
 }
 
 impl Symbols {
-    pub(super) fn of(object: Elf) -> Self {
+    pub(super) fn of(object: MappedElf) -> Self {
         let data = |name| section(object, name).map(|(_, data)| data);
         let tables = data(".symtab").zip(data(".strtab")).or_else(|| data(".dynsym").zip(data(".dynstr")));
         let (table, strings) = tables.unwrap_or_default();

@@ -35,7 +35,7 @@ use walk::{Interned, Walk};
 use super::actor::{Actor, Holding, Resource};
 use super::memory::Memory;
 use super::symbols::Symbols;
-use super::thread::{Call, Thread};
+use super::thread::{PhysicalFrame, Thread};
 use super::units::Units;
 use peer_base::diag::libraries::{Loss, Unrecognised, tokio};
 use peer_base::util::mutex::Mutex;
@@ -178,7 +178,7 @@ impl Tasks<'_> {
 
     /// Returns the value of a local pointer variable in the stack frame `call`. The variable's type name must start
     /// with `of_type`.
-    pub(super) fn pointer(&self, call: &Call, of_type: &str) -> Option<u64> {
+    pub(super) fn pointer(&self, call: &PhysicalFrame, of_type: &str) -> Option<u64> {
         self.memory.reader().word(self.local(call, of_type)?.0)
     }
 
@@ -209,7 +209,7 @@ impl Tasks<'_> {
 
     /// Returns the address and type of the local variable whose type name starts with `of_type`. In optimized code, few
     /// variables have a fixed address.
-    fn local(&self, call: &Call, of_type: &str) -> Option<(u64, entries::Id)> {
+    fn local(&self, call: &PhysicalFrame, of_type: &str) -> Option<(u64, entries::Id)> {
         let entries = &mut self.types.lock().plans.types.entries;
         let function = entries.at_address(call.start.checked_sub(self.image.start)?)?;
         let frame = call.registers[variables::frame_register(&function)?];

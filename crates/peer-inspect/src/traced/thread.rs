@@ -13,7 +13,7 @@ pub(super) struct Thread {
     pub(super) tid: Option<u32>,
     /// The stack frames, innermost first.
     pub(super) frames: Vec<StackFrame>,
-    pub(super) calls: Vec<Call>,
+    pub(super) calls: Vec<PhysicalFrame>,
     /// The futex address of the lock or event that the thread waits for.
     pub(super) futex: Option<u64>,
     /// The contents of the thread's stack, as 64-bit words.
@@ -26,7 +26,7 @@ pub(super) struct Thread {
 
 /// A physical stack frame: a call of a function that was not inlined.
 #[derive(Clone, Debug)]
-pub(super) struct Call {
+pub(super) struct PhysicalFrame {
     pub(super) function: String,
     /// The address of the function.
     pub(super) start: u64,
@@ -133,7 +133,7 @@ mod tests {
             .iter()
             .map(|it| StackFrame::at((*it).to_owned(), Location::parse(file(it)).unwrap(), ""))
             .collect();
-        let call = |function: &&str| Call {
+        let call = |function: &&str| PhysicalFrame {
             function: (*function).to_owned(),
             start: 0,
             address: 0,

@@ -34,13 +34,13 @@ struct Test {
     snapshots: Mutex<RequestSnapshots>,
 }
 
-struct Watched {
+struct WatchedTests {
     tests: Vec<Weak<Test>>,
     /// Whether the single thread that watches all tests is running.
     has_thread: bool,
 }
 
-static WATCHED: Mutex<Watched> = Mutex::new(Watched { tests: Vec::new(), has_thread: false });
+static WATCHED: Mutex<WatchedTests> = Mutex::new(WatchedTests { tests: Vec::new(), has_thread: false });
 static CONNECTIONS: Mutex<Connections> = Mutex::new(Connections::new());
 
 /// Watches the connections to the nodes of one test, until it is dropped.

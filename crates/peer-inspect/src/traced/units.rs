@@ -10,7 +10,7 @@ use std::thread;
 
 use addr2line::gimli::{self, Dwarf, EndianSlice, NativeEndian, SectionId, UnitHeader, UnitRef};
 
-use super::sections::{Elf, section};
+use super::sections::{MappedElf, section};
 
 pub(super) type Data = EndianSlice<'static, NativeEndian>;
 pub(super) type Unit = UnitRef<'static, Data>;
@@ -28,7 +28,7 @@ pub(super) struct Units {
 }
 
 impl Units {
-    pub(super) fn of(object: Elf) -> Self {
+    pub(super) fn of(object: MappedElf) -> Self {
         let dwarf = load(object);
         let units: Vec<_> = dwarf.units().map_while(Result::ok).map(|header| (header, OnceLock::new())).collect();
         let (mut ranges, mut headers) = (Vec::new(), dwarf.debug_aranges.headers());
@@ -64,7 +64,7 @@ impl Units {
     }
 }
 
-fn load(object: Elf) -> Dwarf<Data> {
+fn load(object: MappedElf) -> Dwarf<Data> {
     let read = |id: SectionId| section(object, id.name()).map(|(_, data)| data).unwrap_or_default();
     thread::scope(|scope| {
         // Load the string section on a second thread, because it makes up half of the data that may need decompressing.

@@ -13,7 +13,7 @@ use super::module::{self, code};
 use super::names::Lines;
 use super::prologue;
 use super::sample::{Sample, UNKNOWN_FRAME};
-use super::thread::{Call, Thread};
+use super::thread::{PhysicalFrame, Thread};
 use crate::os::stack_copy::ThreadSample;
 
 /// The maximum number of frames that are symbolized per stack. An overflowed stack has many more.
@@ -98,9 +98,9 @@ pub(super) fn threads(sample: &Sample, lines: Lines) -> Vec<Thread> {
                 symbols.entry(address).or_insert_with(|| module.symbols().containing(address.wrapping_sub(base)));
             let (start_in_file, function) = symbol.clone()?;
             let start = start_in_file.wrapping_add(base);
-            Some(Call { function, start, address, start_in_file, users_line: None, registers })
+            Some(PhysicalFrame { function, start, address, start_in_file, users_line: None, registers })
         });
-        let mut calls: Vec<Call> = calls.collect();
+        let mut calls: Vec<PhysicalFrame> = calls.collect();
         if lines == Lines::OfUser && is_parked(&calls) {
             return Thread { tid: thread.tid, calls, ..Thread::default() };
         }
@@ -156,19 +156,20 @@ fn recover_frame_pointer(
 }
 
 /// Whether the symbol names alone show that a thread runs no user code. If so, its debug information need not be read.
-fn is_parked(calls: &[Call]) -> bool {
-    let has = |call: &Call, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
+fn is_parked(calls: &[PhysicalFrame]) -> bool {
+    let has = |call: &PhysicalFrame, parts: &[&str]| parts.iter().any(|part| call.function.contains(part));
     // The optimizer may inline user code into these functions, so a thread that is inside one of them may be running
     // user code.
     let runs = [tokio::TASK, "core::ops::function"];
-    let is_library = |call: &Call| {
+    let is_library = |call: &PhysicalFrame| {
         !call.function.contains("::")
             || own_code::starts_with(call.function.trim_start_matches(['<', '&']), "")
             || LIBRARIES.iter().any(|name| call.function.trim_start_matches(['<', '&']).starts_with(name))
     };
-    let is_running = |call: &Call| has(call, &runs) || own_code::mentions(&call.function, "node::call");
-    let is_parked =
-        |call: &Call| has(call, &tokio::PARKED) || OWN_PARKED.iter().any(|it| own_code::mentions(&call.function, it));
+    let is_running = |call: &PhysicalFrame| has(call, &runs) || own_code::mentions(&call.function, "node::call");
+    let is_parked = |call: &PhysicalFrame| {
+        has(call, &tokio::PARKED) || OWN_PARKED.iter().any(|it| own_code::mentions(&call.function, it))
+    };
     calls.iter().all(is_library) && calls.iter().take_while(|call| !is_running(call)).any(is_parked)
 }
 

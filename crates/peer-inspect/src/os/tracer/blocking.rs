@@ -29,7 +29,7 @@ const IORING_ENTER_EXT_ARG: u64 = 1 << 3;
 const PARTS: u64 = 1024;
 
 /// How an interrupted system call would have continued without the interruption.
-pub(super) enum Wait {
+pub(super) enum Continuation {
     /// The call has completed normally.
     Over,
     Unlimited,
@@ -55,7 +55,7 @@ pub(super) fn is_of_event_loop(call: &Call) -> bool {
 
 /// Whether the call has transferred only part of its data, and the tracer can continue the transfer.
 pub(super) fn has_rest(pid: u32, tid: u32, call: &Call) -> bool {
-    is_cut_short(tid, call) && matches!(wait_of(pid, tid, call), Wait::Unlimited | Wait::Limited(..))
+    is_cut_short(tid, call) && matches!(wait_of(pid, tid, call), Continuation::Unlimited | Continuation::Limited(..))
 }
 
 /// Whether the address and length of the system call's buffer are passed in registers. The tracer can continue only
@@ -65,29 +65,31 @@ fn has_plain_buffer(call: &Call) -> bool {
 }
 
 /// Determines how a call would have continued, given that [`is_cut_short`] is true for it.
-pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Wait {
+pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Continuation {
     let arguments = call.arguments();
     let by_pointer = |at: usize, result: i64| match arguments[at] {
-        0 => Wait::Unlimited,
-        address => timespec(tid, address).map_or(Wait::Unsupported, |limit| Wait::Limited(limit, result)),
+        0 => Continuation::Unlimited,
+        address => {
+            timespec(tid, address).map_or(Continuation::Unsupported, |limit| Continuation::Limited(limit, result))
+        }
     };
-    let of_descriptor = |direction| of_descriptor(pid, call, direction).unwrap_or(Wait::Unreadable);
+    let of_descriptor = |direction| of_descriptor(pid, call, direction).unwrap_or(Continuation::Unreadable);
     match call.number() {
         _ if !Call::CAN_REPEAT => {
             if call.result() == INTERRUPTED {
-                Wait::Unsupported
+                Continuation::Unsupported
             } else {
-                Wait::Over
+                Continuation::Over
             }
         }
         EPOLL_WAIT | libc::SYS_epoll_pwait => u64::try_from(arguments[3] as i32)
-            .map_or(Wait::Unlimited, |millis| Wait::Limited(Duration::from_millis(millis), 0)),
+            .map_or(Continuation::Unlimited, |millis| Continuation::Limited(Duration::from_millis(millis), 0)),
         libc::SYS_epoll_pwait2 => by_pointer(3, 0),
         libc::SYS_io_getevents => by_pointer(4, 0),
         libc::SYS_rt_sigtimedwait => by_pointer(2, WOULD_BLOCK),
         libc::SYS_semtimedop => by_pointer(3, WOULD_BLOCK),
-        libc::SYS_semop => Wait::Unlimited,
-        libc::SYS_io_uring_enter if arguments[3] & IORING_ENTER_EXT_ARG == 0 => Wait::Unlimited,
+        libc::SYS_semop => Continuation::Unlimited,
+        libc::SYS_io_uring_enter if arguments[3] & IORING_ENTER_EXT_ARG == 0 => Continuation::Unlimited,
         libc::SYS_read | libc::SYS_readv | libc::SYS_recvfrom | libc::SYS_recvmsg | libc::SYS_recvmmsg => {
             of_descriptor(Timeout::Recv)
         }
@@ -96,20 +98,20 @@ pub(super) fn wait_of(pid: u32, tid: u32, call: &Call) -> Wait {
             of_descriptor(Timeout::Send)
         }
         libc::SYS_connect | SENDFILE => of_descriptor(Timeout::Send),
-        _ => Wait::Unsupported,
+        _ => Continuation::Unsupported,
     }
 }
 
-fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Wait> {
+fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Continuation> {
     let file = copy_descriptor(pid, call.arguments()[0] as i32)?;
     let is_partial = call.result() > 0;
     if is_partial {
         let is_datagram = sockopt::socket_type(&file).is_ok_and(|kind| kind != SocketType::STREAM);
         if is_datagram || fcntl_getfl(&file)?.contains(OFlags::NONBLOCK) {
-            return Ok(Wait::Over);
+            return Ok(Continuation::Over);
         }
         if !has_plain_buffer(call) {
-            return Ok(Wait::Unsupported);
+            return Ok(Continuation::Unsupported);
         }
     }
     let limit = match sockopt::socket_timeout(&file, direction) {
@@ -119,7 +121,7 @@ fn of_descriptor(pid: u32, call: &Call, direction: Timeout) -> io::Result<Wait> 
     let is_tcp_connect = call.number() == libc::SYS_connect
         && sockopt::socket_domain(&file).is_ok_and(|domain| domain != rustix::net::AddressFamily::UNIX);
     let result = if is_tcp_connect { IN_PROGRESS } else { WOULD_BLOCK };
-    Ok(limit.map_or(Wait::Unlimited, |limit| Wait::Limited(limit, result)))
+    Ok(limit.map_or(Continuation::Unlimited, |limit| Continuation::Limited(limit, result)))
 }
 
 /// Returns the number of bytes that the system call was asked to transfer. Returns `None` unless the system call

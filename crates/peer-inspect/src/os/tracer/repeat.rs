@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use peer_base::util::mutex::Mutex;
 
-use super::blocking::{self, IN_PROGRESS, INTERRUPTED, Wait};
+use super::blocking::{self, Continuation, IN_PROGRESS, INTERRUPTED};
 use super::editor::{RESTART, RESTART_BY_ACTION};
 use crate::os::ptrace;
 use crate::os::registers::Call;
@@ -68,12 +68,12 @@ impl Repeat {
     /// seen blocked in this system call.
     pub(super) fn begin(pid: u32, tid: u32, call: Call, began: Option<Instant>) -> Repair {
         let limit = match blocking::wait_of(pid, tid, &call) {
-            Wait::Over => return Repair::Done,
-            Wait::Unlimited if call.result() == INTERRUPTED => return restart(tid, call, Repair::Done),
-            Wait::Unreadable if call.result() == INTERRUPTED => return restart(tid, call, Repair::Failed),
-            Wait::Unreadable | Wait::Unsupported => return Repair::Failed,
-            Wait::Unlimited => None,
-            Wait::Limited(limit, result) => {
+            Continuation::Over => return Repair::Done,
+            Continuation::Unlimited if call.result() == INTERRUPTED => return restart(tid, call, Repair::Done),
+            Continuation::Unreadable if call.result() == INTERRUPTED => return restart(tid, call, Repair::Failed),
+            Continuation::Unreadable | Continuation::Unsupported => return Repair::Failed,
+            Continuation::Unlimited => None,
+            Continuation::Limited(limit, result) => {
                 // If more than the time-out has elapsed since `began`, then `began` refers to an earlier system call.
                 let is_of_this_call =
                     |began: &Instant| began.elapsed().saturating_sub(limit / 8 + TIMER_SLACK) <= limit;
@@ -91,10 +91,10 @@ impl Repeat {
     /// cannot watch the repeated system call.
     pub(super) fn before_detach(pid: u32, tid: u32, call: Call) -> Repair {
         match blocking::wait_of(pid, tid, &call) {
-            Wait::Over => Repair::Done,
+            Continuation::Over => Repair::Done,
             _ if call.result() != INTERRUPTED => Repair::Failed,
-            Wait::Unlimited => restart(tid, call, Repair::Done),
-            Wait::Limited(..) | Wait::Unreadable if !blocking::is_of_event_loop(&call) => {
+            Continuation::Unlimited => restart(tid, call, Repair::Done),
+            Continuation::Limited(..) | Continuation::Unreadable if !blocking::is_of_event_loop(&call) => {
                 restart(tid, call, Repair::Failed)
             }
             _ => Repair::Failed,

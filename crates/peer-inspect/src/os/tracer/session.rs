@@ -31,7 +31,7 @@ pub(super) struct Session {
     pid: u32,
     facts: Arc<Mutex<Facts>>,
     reasons: Reasons,
-    threads: BTreeMap<u32, Thread>,
+    threads: BTreeMap<u32, Tracee>,
     /// The interrupted system calls that are being repeated, by thread id.
     repeats: HashMap<u32, Repeat>,
     /// A thread with an entry stays traced until its next stop, even if the list is empty.
@@ -62,7 +62,7 @@ struct Rest {
 }
 
 #[derive(Default)]
-struct Thread {
+struct Tracee {
     follows: Follows,
     /// Whether the thread has reached its exit stop, after which it never stops again.
     has_exited: bool,
@@ -100,7 +100,7 @@ impl Session {
 
     /// Takes over a new process, to which the kernel has attached the tracer of its parent.
     pub(super) fn begin_as_fork(&mut self, is_guarded: bool) {
-        self.threads.insert(self.pid, Thread::default());
+        self.threads.insert(self.pid, Tracee::default());
         if is_guarded {
             self.reasons.guard();
         }
@@ -268,7 +268,7 @@ impl Session {
         let follows = self.reasons.follows();
         let is_new = !self.threads.contains_key(&tid) && ptrace::seize(tid, follows);
         if is_new {
-            self.threads.insert(tid, Thread { follows, ..Thread::default() });
+            self.threads.insert(tid, Tracee { follows, ..Tracee::default() });
         }
         is_new
     }

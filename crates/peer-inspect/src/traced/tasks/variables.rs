@@ -6,7 +6,7 @@ use addr2line::gimli::{self, Operation};
 
 use super::entries::{DwarfEntry, Entries, Id};
 use crate::traced::tasks::source_code::{self, Use};
-use crate::traced::thread::Call;
+use crate::traced::thread::PhysicalFrame;
 
 /// The DWARF register numbers of the stack pointer and the frame pointer.
 const REGISTERS: [u16; 2] = if cfg!(target_arch = "aarch64") { [31, 29] } else { [7, 6] };
@@ -16,7 +16,7 @@ pub(super) struct Variable {
     pub(super) of: Id,
     /// What the source code seems to have done with the variable.
     pub(super) used: Use,
-    /// The base register of the variable's address, as an index into [`Call::registers`].
+    /// The base register of the variable's address, as an index into [`PhysicalFrame::registers`].
     register: usize,
     /// The first offset is added to the base register. For each further offset, the address so far is dereferenced and
     /// the offset is added.
@@ -25,7 +25,7 @@ pub(super) struct Variable {
 
 impl Variable {
     /// Returns the variables of the stack frame `call`. `base` is the load base of the executable in the process.
-    pub(super) fn all(entries: &mut Entries, call: &Call, base: u64) -> Option<Vec<Self>> {
+    pub(super) fn all(entries: &mut Entries, call: &PhysicalFrame, base: u64) -> Option<Vec<Self>> {
         let (function, line) = (entries.at_address(call.start.checked_sub(base)?)?, call.users_line?);
         let frame = frame_register(&function)?;
         let in_scope = function.in_scope(call.address.checked_sub(base)?);
@@ -59,14 +59,14 @@ impl Variable {
     }
 
     /// Computes the variable's address in `call`. `word` reads the pointer at a given address.
-    pub(super) fn address(&self, call: &Call, mut word: impl FnMut(u64) -> Option<u64>) -> Option<u64> {
+    pub(super) fn address(&self, call: &PhysicalFrame, mut word: impl FnMut(u64) -> Option<u64>) -> Option<u64> {
         let (first, rest) = self.offsets.split_first()?;
         let start = call.registers[self.register].wrapping_add_signed(*first);
         rest.iter().try_fold(start, |at, offset| Some(word(at)?.wrapping_add_signed(*offset)))
     }
 }
 
-/// Returns a function's frame base register, as an index into [`Call::registers`].
+/// Returns a function's frame base register, as an index into [`PhysicalFrame::registers`].
 pub(super) fn frame_register(function: &DwarfEntry) -> Option<usize> {
     let Operation::Register { register } = function.operation(gimli::DW_AT_frame_base)? else { return None };
     REGISTERS.iter().position(|number| *number == register.0)
