@@ -226,7 +226,7 @@ impl Listener {
 
     /// Receives a suspended system call. The listener must be readable. Returns `None` if a signal has interrupted the
     /// system call in the meantime.
-    pub fn receive(&self) -> io::Result<Option<Notification>> {
+    pub(crate) fn receive(&self) -> io::Result<Option<Notification>> {
         // SAFETY: `seccomp_notif` consists of integers, so all zeroes is a valid value.
         let mut received: libc::seccomp_notif = unsafe { std::mem::zeroed() };
         // SAFETY: `RECEIVE` takes a `seccomp_notif`.

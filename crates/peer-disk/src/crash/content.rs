@@ -22,27 +22,27 @@ pub struct Content {
     length: u64,
     chunks: Arc<BTreeMap<u64, Arc<Chunk>>>,
     stored_pages: u64,
-    pub modified: Option<SystemTime>,
+    pub(crate) modified: Option<SystemTime>,
 }
 
 impl Content {
-    pub fn length(&self) -> u64 {
+    pub(crate) fn length(&self) -> u64 {
         self.length
     }
 
     /// Returns the memory that the pages use, in bytes.
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.stored_pages * PAGE
     }
 
     /// Returns a whole page, padded with zeros.
-    pub fn page(&self, number: u64) -> &[u8] {
+    pub(crate) fn page(&self, number: u64) -> &[u8] {
         let chunk = self.chunks.get(&(number / CHUNK));
         chunk.and_then(|chunk| chunk.get((number % CHUNK) as usize)?.as_deref()).unwrap_or(&ZEROS)
     }
 
     /// Returns the part of a page that lies within the file.
-    pub fn bytes(&self, number: u64) -> &[u8] {
+    pub(crate) fn bytes(&self, number: u64) -> &[u8] {
         &self.page(number)[..self.length.saturating_sub(number * PAGE).min(PAGE) as usize]
     }
 

@@ -30,8 +30,8 @@ pub struct Versions {
     /// How the node has reshaped the file since its sync, and the synced content. `synced` then has the least that a
     /// power loss leaves if it keeps the reshaping.
     pub(super) reshaped: Option<(Reshaping, Content)>,
-    pub synced: Version,
-    pub written: Version,
+    pub(crate) synced: Version,
+    pub(crate) written: Version,
     pub(super) unsynced_pages: Vec<u64>,
     /// Whether the node has called `sync_file_range` on the file since its last sync.
     pub(crate) has_range_sync: bool,
@@ -41,7 +41,7 @@ pub struct Versions {
 
 /// The files of a disk, in an order that depends only on their paths.
 pub struct Snapshot {
-    pub files: Vec<Versions>,
+    pub(crate) files: Vec<Versions>,
     /// The indices of the files whose content has an unsynced change.
     changed: Vec<usize>,
     pub(super) has_unsynced_names: bool,
@@ -75,7 +75,7 @@ impl Versions {
         Self { attributes, reshaped, synced, written, unsynced_pages, has_range_sync: false, dropped_pages: Vec::new() }
     }
 
-    pub fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
+    pub(crate) fn paths(&self, losses: &[Loss]) -> &[PathBuf] {
         if losses.first() == Some(&Loss::Names) { &self.synced.paths } else { &self.written.paths }
     }
 
@@ -153,7 +153,7 @@ impl Snapshot {
         }
     }
 
-    pub fn length(&self, of: usize, losses: &[Loss]) -> u64 {
+    pub(crate) fn length(&self, of: usize, losses: &[Loss]) -> u64 {
         match losses.get(losses.partition_point(|loss| *loss < Loss::Length { file: of, length: 0 })) {
             Some(&Loss::Length { file, length }) if file == of => length,
             _ => self.files[of].written.content.length(),
@@ -167,7 +167,7 @@ impl Snapshot {
     }
 
     /// Returns the content of a file after the losses.
-    pub fn content(&self, file: usize, losses: &[Loss]) -> Content {
+    pub(crate) fn content(&self, file: usize, losses: &[Loss]) -> Content {
         let Versions { synced, written, unsynced_pages, reshaped, .. } = &self.files[file];
         if let Some((_, old)) = reshaped.as_ref().filter(|_| losses.binary_search(&Loss::Reshaping { file }).is_ok()) {
             return old.clone();

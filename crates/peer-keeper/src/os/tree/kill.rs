@@ -152,7 +152,7 @@ impl SubtreeKill {
     }
 
     /// The killed processes, oldest first.
-    pub fn leaked(self) -> Vec<LeakedProcess> {
+    pub(crate) fn leaked(self) -> Vec<LeakedProcess> {
         let alive = |(pid, started)| Seen::read(pid).is_some_and(|seen| seen.started == started && !seen.has_ended());
         let leaked = |(key, leaked): (Key, Option<_>)| Some((key.1, LeakedProcess { alive: alive(key), ..leaked? }));
         let mut all: Vec<_> = self.killed.into_iter().filter_map(leaked).collect();
