@@ -101,7 +101,7 @@ impl<'de> Deserializer<'de> {
             Token::List(pairs) => (*pairs, false),
             _ => return self.wrong("a map"),
         };
-        let mut pairs = Pairs { of: self, left, is_map, is_flag: false, field_names, key: &[] };
+        let mut pairs = PairAccess { of: self, left, is_map, is_flag: false, field_names, key: &[] };
         let value = visitor.visit_map(&mut pairs)?;
         if pairs.left > 0 {
             return Err(InvalidTerm::new(format_args!("the term has {} more pairs than expected", pairs.left)));
@@ -360,7 +360,7 @@ impl<'de> SeqAccess<'de> for Sequence<'_, 'de> {
 }
 
 /// The pairs of a map, or of a list of pairs.
-struct Pairs<'a, 'de> {
+struct PairAccess<'a, 'de> {
     of: &'a mut Deserializer<'de>,
     left: usize,
     is_map: bool,
@@ -373,7 +373,7 @@ struct Pairs<'a, 'de> {
     key: &'de [u8],
 }
 
-impl<'de> MapAccess<'de> for &mut Pairs<'_, 'de> {
+impl<'de> MapAccess<'de> for &mut PairAccess<'_, 'de> {
     type Error = InvalidTerm;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {

@@ -99,10 +99,10 @@ impl<'a> Serializer<'a> {
         }
     }
 
-    fn tuple(&mut self, items: usize) -> Items<'_, 'a> {
+    fn tuple(&mut self, items: usize) -> TupleItems<'_, 'a> {
         self.style = Style::Binary;
         writer::tuple(self.out, items);
-        Items(self)
+        TupleItems(self)
     }
 
     /// Begins a list or a map.
@@ -128,8 +128,8 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
     type Error = InvalidTerm;
     type SerializeSeq = Parts<'s, 'a>;
     type SerializeTuple = Parts<'s, 'a>;
-    type SerializeTupleStruct = Items<'s, 'a>;
-    type SerializeTupleVariant = Items<'s, 'a>;
+    type SerializeTupleStruct = TupleItems<'s, 'a>;
+    type SerializeTupleVariant = TupleItems<'s, 'a>;
     type SerializeMap = Parts<'s, 'a>;
     type SerializeStruct = Parts<'s, 'a>;
     type SerializeStructVariant = Parts<'s, 'a>;
@@ -283,7 +283,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         Ok(Parts { of: self, start, count: 0, has_only_bytes: false, is_tuple: true, keys: Style::Binary, key: start })
     }
 
-    fn serialize_tuple_struct(self, _: &'static str, items: usize) -> Result<Items<'s, 'a>> {
+    fn serialize_tuple_struct(self, _: &'static str, items: usize) -> Result<TupleItems<'s, 'a>> {
         Ok(self.tuple(items))
     }
 
@@ -293,7 +293,7 @@ impl<'s, 'a> ser::Serializer for &'s mut Serializer<'a> {
         _: u32,
         variant: &'static str,
         items: usize,
-    ) -> Result<Items<'s, 'a>> {
+    ) -> Result<TupleItems<'s, 'a>> {
         let tuple = self.tuple(items + 1);
         tuple.0.variant(of, variant);
         Ok(tuple)
@@ -422,11 +422,11 @@ impl ser::SerializeMap for Parts<'_, '_> {
 
 /// Serializes the items of a tuple whose length has already been written.
 #[derive(Debug)]
-pub(crate) struct Items<'s, 'a>(&'s mut Serializer<'a>);
+pub(crate) struct TupleItems<'s, 'a>(&'s mut Serializer<'a>);
 
 macro_rules! items {
     ($($trait:ident $function:ident),*) => { $(
-        impl ser::$trait for Items<'_, '_> {
+        impl ser::$trait for TupleItems<'_, '_> {
             type Ok = ();
             type Error = InvalidTerm;
             fn $function<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {

@@ -12,6 +12,7 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
+use self::args::CommandLine;
 use super::ending::{self, FAILED};
 use super::event::{Note, Summary, events};
 use super::plan::{self, Branch};
@@ -19,8 +20,6 @@ use super::report::{self, ReportSettings};
 use super::run::{self, Cancel, Options};
 use super::settings::{self, Settings};
 use super::{declare, quit, runner};
-
-use self::args::Arguments;
 
 mod args;
 mod hints;
@@ -43,7 +42,7 @@ pub fn main() -> ExitCode {
 /// Does what the command line asks for. If no test could be started, the error holds the messages to print and the exit
 /// status.
 fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
-    let read = Arguments::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
+    let read = CommandLine::read(std::env::args_os().skip(1)).map_err(|problem| (vec![problem], INVALID_USAGE))?;
     let Some(arguments) = read else { return Ok(conclude(&Summary::default(), report::print(&args::help()))) };
     let settings = arguments.settings().or_environment().map_err(|problems| (problems, INVALID_USAGE))?;
     let mut tests = declare::tests();

@@ -150,8 +150,8 @@ fn conclude(status: c_int) {
         io_thread::handle().block_on(Scope::end(&Vec::from_iter(scopes), occasion));
     }
     report::flush_live();
-    // After a failure, as after a skip, only the peers matter, and not the checks that were cut short.
-    let ended = if has_failed { Ended::Skipped } else { Ended::Passed };
+    // After a failure, only the peers matter, and not the checks that were cut short.
+    let ended = if has_failed { Ended::CutShort } else { Ended::Passed };
     for scope in remaining.iter().chain(&unfinished) {
         print(Consequences::of(scope.incidents().settle(ended.context(), |_| false), ended));
     }

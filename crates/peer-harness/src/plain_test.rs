@@ -35,7 +35,7 @@ use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};
 use super::event::Note;
 use super::run::shared::uses;
-use super::selection::Selection;
+use super::selection::TestFilter;
 use super::{ending, outcome, report, runner};
 
 pub(crate) use lineage::follow_threads;
@@ -80,7 +80,7 @@ fn created() -> Option<Scope> {
 /// Returns the running test, if this process runs no other. Every thread works for that test.
 fn only_test() -> Option<Scope> {
     // A campaign runs several rounds of its test at once.
-    let running = Selection::own().is_one_test().then(|| [concurrent::scopes(), ending::plain_tests()].concat())?;
+    let running = TestFilter::own().is_one_test().then(|| [concurrent::scopes(), ending::plain_tests()].concat())?;
     <[Scope; 1]>::try_from(running).ok().map(|[test]| test).filter(Scope::has_threads)
 }
 

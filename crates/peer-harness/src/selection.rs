@@ -28,7 +28,7 @@ const NEXTEST_FLAGS: &str = "--workspace --all --lib --bins --examples --tests -
     --no-input-handler --extract-overwrite --persist-extract-tempdir --ignore-rust-version";
 
 #[derive(Debug, Default)]
-pub(crate) struct Selection {
+pub(crate) struct TestFilter {
     filters: Vec<String>,
     skips: Vec<String>,
     is_exact: bool,
@@ -36,11 +36,11 @@ pub(crate) struct Selection {
     only_ignored: bool,
 }
 
-impl Selection {
+impl TestFilter {
     /// The selection of this process.
     pub(crate) fn own() -> &'static Self {
-        static OWN: LazyLock<Selection> = LazyLock::new(|| {
-            Selection::default().and_libtest(env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()))
+        static OWN: LazyLock<TestFilter> = LazyLock::new(|| {
+            TestFilter::default().and_libtest(env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()))
         });
         &OWN
     }
@@ -149,14 +149,14 @@ mod tests {
     }
 
     /// The selected tests among `get`, `get_all`, `put`, and the ignored test `slow`.
-    fn chosen(selection: Selection) -> String {
+    fn chosen(selection: TestFilter) -> String {
         let all = ["get", "get_all", "put", "slow"].into_iter().filter(|test| selection.has(test, *test == "slow"));
         all.collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn the_arguments_of_libtest_select_tests() {
-        let of = |line| Selection::default().and_libtest(words(line));
+        let of = |line| TestFilter::default().and_libtest(words(line));
         for (line, tests) in [
             ("--test-threads 1 --format=terse", "get get_all put"),
             ("get", "get get_all"),
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn the_selection_of_nextest_is_unknown_unless_every_argument_is_understood() {
         let of = |line: &str, may_filter| {
-            Selection::parse_nextest(words(&format!("cargo-nextest nextest {line}")), |_| may_filter).map(chosen)
+            TestFilter::parse_nextest(words(&format!("cargo-nextest nextest {line}")), |_| may_filter).map(chosen)
         };
         for (line, tests) in [
             ("--color never run -p put -j2 --retries=1 --workspace", "get get_all put"),

@@ -11,7 +11,7 @@ use peer_runtime::util::cargo;
 
 use crate::event::Note;
 use crate::run::nemesis::PEER_TRIALS;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 use crate::{declare, report, runner};
 
 mod once;
@@ -96,7 +96,7 @@ fn runs_tests(args: &[OsString]) -> bool {
 /// Another process of the run may still use a variable, so each line speaks only for the tests of this process.
 extern "C" fn report_unused() {
     let Some((_, awaited)) = AWAITED.get().filter(|(pid, _)| *pid == std::process::id()) else { return };
-    let test = Selection::own().names().first().filter(|_| runner::is_process_per_test());
+    let test = TestFilter::own().names().first().filter(|_| runner::is_process_per_test());
     let tests = match test {
         Some(test) => format!("`{test}` and tests like it"),
         None => format!("the selected tests of `{}` and tests like them", name::of_program(&name::own_path())),

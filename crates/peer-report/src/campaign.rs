@@ -21,7 +21,7 @@ pub struct Campaign {
     pub failed: usize,
     pub faults: usize,
     pub operations: usize,
-    pub findings: Vec<Finding>,
+    pub findings: Vec<CampaignFinding>,
     /// The failures whose cause has no finding, because there are too many.
     pub unlisted: usize,
     pub meetings: Vec<Meeting>,
@@ -45,7 +45,7 @@ pub enum State {
 
 /// The failures with one first cause.
 #[derive(Clone, Debug, Default)]
-pub struct Finding {
+pub struct CampaignFinding {
     pub headline: String,
     pub count: usize,
     /// This field and those below it describe the first of the failures.
@@ -210,7 +210,7 @@ impl Campaign {
             .with("failed", self.failed)
             .with("faults", self.faults)
             .with("operations", self.operations)
-            .with_all("findings", self.findings.iter().map(Finding::json))
+            .with_all("findings", self.findings.iter().map(CampaignFinding::json))
             .with("unlisted", self.unlisted)
             .with_all("meetings", self.meetings.iter().map(Meeting::json))
             .with_all("events", events)
@@ -218,7 +218,7 @@ impl Campaign {
     }
 }
 
-impl Finding {
+impl CampaignFinding {
     /// Returns the final result of the shrinker.
     pub fn settled(&self) -> Option<&Shrunk> {
         self.shrunk.as_ref().filter(|_| !self.is_shrinking)

@@ -12,8 +12,8 @@ use crate::term;
 mod reader;
 mod writer;
 
-use reader::Reader;
-use writer::Writer;
+use reader::PostcardReader;
+use writer::PostcardWriter;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Encoding {
@@ -50,7 +50,7 @@ impl Encoding {
 
 pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
     let before = out.len();
-    value.serialize(&mut Writer::new(out)).map_err(|error| {
+    value.serialize(&mut PostcardWriter::new(out)).map_err(|error| {
         out.truncate(before);
         error.to_string()
     })
@@ -79,7 +79,7 @@ pub fn from_postcard<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, String>
 
 /// Decodes a postcard value from the start of `bytes`, and advances `bytes` past it.
 pub fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> {
-    let mut reader = Reader::new(bytes);
+    let mut reader = PostcardReader::new(bytes);
     let value = T::deserialize(&mut reader).map_err(|error| error.to_string())?;
     *bytes = reader.rest().map_err(|error| error.to_string())?;
     Ok(value)

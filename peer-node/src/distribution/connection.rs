@@ -56,7 +56,7 @@ pub(super) struct Connection {
     /// wake that thread.
     stream: Arc<TcpStream>,
     pub(super) capabilities: Capabilities,
-    queue: Mutex<Queue>,
+    queue: Mutex<SendQueue>,
     /// Notified when the queue has something to write.
     left: Notify,
     /// Notified when a frame is held back to be sent together with the next frame.
@@ -68,7 +68,7 @@ pub(super) struct Connection {
 }
 
 #[derive(Debug)]
-struct Queue {
+struct SendQueue {
     bytes: Vec<u8>,
     /// How many bytes at the start of `bytes` have already been written.
     written: usize,
@@ -78,7 +78,7 @@ struct Queue {
 
 impl Connection {
     pub(super) fn new(stream: TcpStream, capabilities: Capabilities) -> Self {
-        let queue = Queue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
+        let queue = SendQueue { bytes: Vec::new(), written: 0, is_closed: false, last_sent: timeouts::now() };
         let (left, waits, room, heard) = Default::default();
         Self { stream: Arc::new(stream), capabilities, queue: Mutex::new(queue), left, waits, room, heard }
     }
@@ -105,7 +105,7 @@ impl Connection {
         is_queued
     }
 
-    fn queued(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, Queue>> {
+    fn queued(&self, head: &[u8], payload: &[u8]) -> Option<MutexGuard<'_, SendQueue>> {
         let mut queue = self.queue.lock();
         if queue.is_closed {
             return None;
@@ -126,7 +126,7 @@ impl Connection {
         self.wait(|queue| queue.bytes.is_empty()).await;
     }
 
-    async fn wait(&self, is_met: fn(&Queue) -> bool) {
+    async fn wait(&self, is_met: fn(&SendQueue) -> bool) {
         loop {
             let room = self.room.notified();
             // Register for notifications before checking the condition, so that none is missed.
@@ -176,7 +176,7 @@ impl Connection {
     }
 
     async fn read(self: &Arc<Self>, mut handle: impl FnMut(&[u8]) -> bool + Send + 'static) -> String {
-        let (this, mut frames) = (Arc::clone(self), Frames::default());
+        let (this, mut frames) = (Arc::clone(self), FrameSplitter::default());
         let consume = move |bytes: &[u8]| {
             this.heard.fetch_add(bytes.len(), Ordering::Relaxed);
             let mut take = |frame: &[u8]| {
@@ -256,7 +256,7 @@ impl Connection {
     }
 }
 
-impl Queue {
+impl SendQueue {
     fn is_full(&self) -> bool {
         self.bytes.len() - self.written > FULL
     }
@@ -280,12 +280,12 @@ impl Queue {
 
 /// Splits a byte stream into frames. Each frame has a four-byte length prefix.
 #[derive(Debug, Default)]
-struct Frames {
+struct FrameSplitter {
     /// The incomplete frame received so far, including its length prefix.
     partial: Vec<u8>,
 }
 
-impl Frames {
+impl FrameSplitter {
     /// Consumes `bytes`, and passes each complete frame to `take`. Returns false if `take` returns false or a frame is
     /// too long. Allocates memory only for bytes that have arrived.
     fn add(&mut self, mut bytes: &[u8], take: &mut dyn FnMut(&[u8]) -> bool) -> bool {
@@ -321,7 +321,7 @@ mod tests {
     fn frames_arrive_whole_however_they_are_cut() {
         let stream = [&[0, 0, 0, 2, 7, 8][..], &TICK, &[0, 0, 0, 1, 9]].concat();
         for cut in 0..stream.len() {
-            let mut frames = Frames::default();
+            let mut frames = FrameSplitter::default();
             let mut taken = Vec::new();
             for part in [&stream[..cut], &stream[cut..]] {
                 assert!(frames.add(part, &mut |frame| {
@@ -331,6 +331,6 @@ mod tests {
             }
             assert_eq!(taken, [&[7, 8][..], &[], &[9]]);
         }
-        assert!(!Frames::default().add(&[255; 4], &mut |_| true));
+        assert!(!FrameSplitter::default().add(&[255; 4], &mut |_| true));
     }
 }

@@ -48,7 +48,7 @@ impl Sent {
 }
 
 #[derive(Debug)]
-struct Process {
+struct ProcessEntry {
     inbox: UnboundedSender<Event>,
     links: HashSet<Pid>,
     /// The ID of each unlink request that the other process has not yet acknowledged.
@@ -67,7 +67,7 @@ pub(super) struct Table {
     creation: u32,
     last_process: u64,
     last_reference: u64,
-    processes: HashMap<(u32, u32), Process>,
+    processes: HashMap<(u32, u32), ProcessEntry>,
     names: HashMap<Atom, (u32, u32)>,
     /// Whether the node has stopped. No new processes are added after that.
     is_closed: bool,
@@ -89,7 +89,7 @@ impl Table {
         let (id, serial) = (number as u32, (number >> 32) as u32);
         if !self.is_closed {
             let (links, unlinks, watchers, watched) = Default::default();
-            self.processes.insert((id, serial), Process { inbox, links, unlinks, watchers, watched });
+            self.processes.insert((id, serial), ProcessEntry { inbox, links, unlinks, watchers, watched });
         }
         Pid { node: self.node.clone(), id, serial, creation: self.creation }
     }
@@ -122,12 +122,12 @@ impl Table {
         self.find(pid).is_some()
     }
 
-    fn find(&mut self, pid: &Pid) -> Option<&mut Process> {
+    fn find(&mut self, pid: &Pid) -> Option<&mut ProcessEntry> {
         let is_ours = pid.node == self.node && pid.creation == self.creation;
         self.processes.get_mut(&(pid.id, pid.serial)).filter(|_| is_ours)
     }
 
-    fn find_item(&mut self, item: &Item) -> Option<&mut Process> {
+    fn find_item(&mut self, item: &Item) -> Option<&mut ProcessEntry> {
         match item {
             Item::Pid(pid) => self.find(pid),
             Item::Name(name) => self.processes.get_mut(self.names.get(name)?),

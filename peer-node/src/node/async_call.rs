@@ -14,7 +14,7 @@ use crate::protocol::registry::CallResult;
 
 pub(super) type Future = Pin<Box<dyn std::future::Future<Output = CallResult> + Send>>;
 /// The result of a called function, or its panic.
-pub(super) type Outcome = Result<CallResult, RemotePanic>;
+pub(super) type ResultOrPanic = Result<CallResult, RemotePanic>;
 
 /// A call to an async function that is in progress.
 pub(super) struct AsyncCall {
@@ -26,7 +26,7 @@ struct AsyncCallState {
     /// The future of the call, or `None` once it has finished.
     future: Option<Future>,
     /// Holds the outcome if the future finished during the extra poll in `place`, which runs on another thread.
-    outcome: Option<Outcome>,
+    outcome: Option<ResultOrPanic>,
     /// Wakes the task that runs the function.
     waker: Option<Waker>,
 }
@@ -57,7 +57,7 @@ impl AsyncCall {
         &self.name
     }
 
-    pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Outcome> {
+    pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<ResultOrPanic> {
         let mut state = self.state.lock();
         if let Some(outcome) = state.outcome.take() {
             return Poll::Ready(outcome);
@@ -86,7 +86,7 @@ impl AsyncCall {
     }
 }
 
-fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<Outcome> {
+fn poll(future: &mut Option<Future>, cx: &mut Context<'_>) -> Poll<ResultOrPanic> {
     let polled = catch_unwind(AssertUnwindSafe(|| {
         let poll = future.as_mut().map_or(Poll::Pending, |future| future.as_mut().poll(cx));
         if poll.is_ready() {

@@ -33,7 +33,7 @@ mod built_in;
 mod call;
 mod exception;
 
-use arguments::Arguments;
+use arguments::CommandLine;
 pub(super) use call::run;
 pub use exception::raise;
 
@@ -120,7 +120,7 @@ extern "C" fn finish(status: c_int, _: *mut c_void) {
 
 /// Prepares a node if an Erlang node has started this process as its peer. Runs before main.
 pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
-    let found = Arguments::find(args)?;
+    let found = CommandLine::find(args)?;
     if !is_child_of_erlang() {
         return None;
     }
@@ -152,8 +152,8 @@ fn is_child_of_erlang() -> bool {
     setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem)) == Some(true)
 }
 
-fn try_prepare(arguments: Arguments, settings: Settings) -> io::Result<Prepared> {
-    let Arguments { connect, args, control, .. } = arguments;
+fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepared> {
+    let CommandLine { connect, args, control, .. } = arguments;
     let full_name = settings.name(control.as_ref().map(|origin| origin.node.as_str())).map_err(io::Error::other)?;
     let mut stdin = descriptors::take_input()?;
     descriptors::empty_input()?;

@@ -30,7 +30,7 @@ const COLORS: &[(&str, ColorSetting)] =
 /// The arguments of a run.
 #[derive(Debug, Parser)]
 #[group(skip)]
-pub(super) struct Arguments {
+pub(super) struct CommandLine {
     #[command(flatten)]
     pub(super) libtest: libtest_mimic::Arguments,
     /// Run at most N nodes at once, across all your runs
@@ -64,7 +64,7 @@ pub(super) struct Arguments {
     pub(super) reports: ReportSettings,
 }
 
-impl Arguments {
+impl CommandLine {
     /// Parses the arguments after the program name. Returns `None` for `--help`. If a flag is repeated, its last value
     /// is used.
     pub(super) fn read(given: impl IntoIterator<Item = impl Into<OsString>>) -> Result<Option<Self>, String> {
@@ -136,7 +136,7 @@ pub(super) fn help() -> String {
 }
 
 fn command() -> Command {
-    Arguments::command()
+    CommandLine::command()
         .no_binary_name(true)
         .args_override_self(true)
         .bin_name(name::of_program(&name::own_path()))
@@ -200,8 +200,8 @@ fn refuse_detached_seed(given: &[OsString]) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn arguments(given: &str) -> Arguments {
-        Arguments::read(given.split_whitespace()).expect("they are valid").expect("they do not ask for help")
+    fn arguments(given: &str) -> CommandLine {
+        CommandLine::read(given.split_whitespace()).expect("they are valid").expect("they do not ask for help")
     }
 
     #[test]
@@ -233,10 +233,10 @@ mod tests {
         let help = help();
         let flags = help.split(|c: char| !c.is_ascii_alphabetic() && c != '-').filter(|word| word.starts_with('-'));
         for flag in flags.clone() {
-            assert!(Arguments::read([flag]).err().is_none_or(|error| error.contains("needs a value")), "{flag}");
+            assert!(CommandLine::read([flag]).err().is_none_or(|error| error.contains("needs a value")), "{flag}");
         }
         assert!(flags.count() > 25 && help.lines().all(|line| line.len() <= 100), "{help}");
-        assert!(matches!(Arguments::read(["-qh", "--quux"]), Ok(None)));
+        assert!(matches!(CommandLine::read(["-qh", "--quux"]), Ok(None)));
     }
 
     #[test]
@@ -259,7 +259,7 @@ mod tests {
             ("--ignored --include-ignored", "'--ignored' cannot be used with '--include-ignored'"),
             ("--shuffle --shuffle-seed=7", "cannot be used with"),
         ] {
-            let error = Arguments::read(given.split_whitespace()).expect_err("they are invalid");
+            let error = CommandLine::read(given.split_whitespace()).expect_err("they are invalid");
             assert!(error.contains(part), "{given}: {error}");
         }
     }

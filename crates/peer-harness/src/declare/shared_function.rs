@@ -22,7 +22,7 @@ pub(crate) type Encoded = Result<Vec<u8>, String>;
 /// The encoded arguments of a call, in order.
 pub(crate) type Arguments = Vec<Vec<u8>>;
 
-type Running = Pin<Box<dyn Future<Output = Encoded>>>;
+type PendingResult = Pin<Box<dyn Future<Output = Encoded>>>;
 
 /// A function that runs once for each run and each set of arguments.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ pub struct SharedFunction {
     /// The time limit of the body, if the attribute has one.
     pub timetrap: Option<Duration>,
     /// Runs the body.
-    pub run: fn(Arguments) -> Running,
+    pub run: fn(Arguments) -> PendingResult,
 }
 
 impl SharedFunction {

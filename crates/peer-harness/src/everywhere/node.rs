@@ -31,7 +31,7 @@ pub(super) type Comment = (usize, String);
 
 /// Tells a node which test to run, and which rank the node has.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Job {
+pub(super) struct Assignment {
     /// The test's module. The module and the name identify the test, because the node runs the same executable as the
     /// origin.
     pub(super) module: String,
@@ -97,7 +97,7 @@ pub(super) fn result(encoded: &[u8]) -> Result<(), RankError> {
     codec::from_postcard(encoded).unwrap_or_else(|problem| Err(failed(format!("cannot decode the result: {problem}"))))
 }
 
-async fn run(job: Job) -> Result<(), RankError> {
+async fn run(job: Assignment) -> Result<(), RankError> {
     let Some((test, body)) = find(&job) else {
         return Err(failed(format!("this executable has no `everywhere` test `{}::{}`", job.module, job.name)));
     };
@@ -119,7 +119,7 @@ async fn run(job: Job) -> Result<(), RankError> {
     outcome
 }
 
-fn find(job: &Job) -> Option<(&'static Test, RankBody)> {
+fn find(job: &Assignment) -> Option<(&'static Test, RankBody)> {
     let test = TESTS.iter().find(|test| test.module == job.module && test.name == job.name)?;
     match test.body {
         Body::Everywhere(body) => Some((test, body)),

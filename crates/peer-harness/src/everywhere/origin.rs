@@ -19,7 +19,7 @@ use peer_runtime::scope::{self, Scope};
 use peer_runtime::state::condition::{is_dying, look_for_end};
 use peer_runtime::state::incarnation::Incarnation;
 
-use super::node::{self, Comment, Job, RankError};
+use super::node::{self, Assignment, Comment, RankError};
 use crate::declare::Test;
 
 /// After one rank has failed, how long the test waits for other ranks that are also failing. One of those ranks may
@@ -73,7 +73,7 @@ impl Ranks {
         let homes: Vec<u128> = nodes.iter().map(|node| node.handle.current().link.home().unwrap_or_default()).collect();
         let mut calls: Pending<_> = Vec::new();
         for (rank, node) in nodes.iter().enumerate() {
-            let job = Job {
+            let job = Assignment {
                 module: test.module.to_owned(),
                 name: test.name.to_owned(),
                 rank,

@@ -34,7 +34,7 @@ const LAST_LINES: usize = 1_000;
 /// How long a host may outlive its run.
 const CLEANUP: Duration = Duration::from_secs(60);
 
-struct Host {
+struct FunctionHost {
     function: &'static SharedFunction,
     limit: Duration,
     scope: Scope,
@@ -54,7 +54,7 @@ pub(super) fn serve(
     wait_for_run: impl FnOnce(),
 ) -> io::Result<()> {
     let worker = GroupScope::new(&format!("shared::{}", function.name), None, &Cancel::default(), &[], false);
-    let host = Arc::new(Host {
+    let host = Arc::new(FunctionHost {
         function,
         limit: run::scaled(function.timetrap.unwrap_or(run::TIMETRAP), factor),
         scope: worker.scope().clone(),
@@ -87,7 +87,7 @@ pub(super) fn serve(
     os::exit_now(0)
 }
 
-impl Host {
+impl FunctionHost {
     fn answer(&self, stream: &UnixStream) -> io::Result<()> {
         match wire::receive(stream)? {
             Request::Open { test, arguments } => wire::send(stream, &self.open(&test.unwrap_or_default(), arguments)),

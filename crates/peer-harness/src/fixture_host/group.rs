@@ -27,7 +27,7 @@ use crate::report;
 use crate::run::shared::wire::{self, Checked, Closed, Closing, Opened, Request};
 use crate::run::shared::{files, uses};
 use crate::run::{Cancel, Hooks, Open, Results, Surroundings};
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 /// After the end of the run, how long a host waits for the hosts of its nested groups to close.
 const NESTED: Duration = Duration::from_secs(120);
@@ -79,9 +79,9 @@ pub(super) fn serve(
     let path = suite.down_to(init);
     let group = path.last().ok_or_else(|| io::Error::other("no test needs this hook"))?.group;
     // An earlier host has served some of the selected tests, which will not come again.
-    let selection = Selection::of_nextest(Run::own().pid).filter(|_| files::is_first_host(&init.path()));
+    let selection = TestFilter::of_nextest(Run::own().pid).filter(|_| files::is_first_host(&init.path()));
     let remaining = selection.map(|it| it.members(group)).unwrap_or_default();
-    let mut host = Host { init, hooks, events, groups: Vec::new(), remaining, has_failed: false };
+    let mut host = GroupHost { init, hooks, events, groups: Vec::new(), remaining, has_failed: false };
     let opened = host.open(&path, factor);
     if !matches!(opened, Opened::Ready(..)) {
         // This host stays to repeat its refusal, and must not keep the groups around it open meanwhile.
@@ -166,7 +166,7 @@ fn check(scope: &Scope, test: &str, began: SystemTime, policy: Policy) -> Checke
     evidence::checked(scope, crashes, began)
 }
 
-struct Host<'a> {
+struct GroupHost<'a> {
     init: &'static Hook,
     hooks: Hooks<'a>,
     events: Events,
@@ -177,7 +177,7 @@ struct Host<'a> {
     has_failed: bool,
 }
 
-impl Host<'_> {
+impl GroupHost<'_> {
     /// Opens the last group of `path`.
     fn open(&mut self, path: &[&Branch], factor: f64) -> Opened {
         let init = self.init;

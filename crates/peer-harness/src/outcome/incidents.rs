@@ -17,13 +17,14 @@ const SHOWN: usize = 10;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ended {
     Passed,
-    Skipped,
+    /// It did not reach its end, and no report of a failure will show its incidents. A skip is one example.
+    CutShort,
     Failed,
 }
 
 impl Ended {
     pub(crate) fn context(self) -> Context {
-        if self == Self::Skipped { Context::Unfinished } else { Context::Test }
+        if self == Self::CutShort { Context::Unfinished } else { Context::Test }
     }
 }
 
@@ -61,7 +62,7 @@ impl Consequences {
     pub(crate) fn of_group(mut incidents: Vec<Judged>, ended: Ended) -> Vec<String> {
         incidents.retain(|it| match ended {
             Ended::Failed => is_missing_in_report(it),
-            Ended::Passed | Ended::Skipped => it.kind().is_some_and(|kind| !kind.is_about_pass()),
+            Ended::Passed | Ended::CutShort => it.kind().is_some_and(|kind| !kind.is_about_pass()),
         });
         lines(&incidents, true)
     }
@@ -166,7 +167,7 @@ mod tests {
             _ => None,
         };
         assert_eq!(hint(Ended::Passed), Some(Warning::hint(&[Warning::Stop, Warning::Fault])));
-        assert_eq!(hint(Ended::Skipped), Some(Warning::hint(&[Warning::Stop])));
+        assert_eq!(hint(Ended::CutShort), Some(Warning::hint(&[Warning::Stop])));
         assert_eq!(hint(Ended::Failed), None);
     }
 }

@@ -56,7 +56,7 @@ struct BeforeDrop {
 }
 
 /// The failure for which the peers are inspected.
-struct Moment {
+struct InspectedFailure {
     failed_at: Instant,
     /// Whether to ask the nodes where their async functions wait.
     with_awaits: bool,
@@ -65,7 +65,7 @@ struct Moment {
     may_be_late: bool,
 }
 
-impl Moment {
+impl InspectedFailure {
     fn of(scope: &Scope, problem: &Problem) -> Self {
         let with_awaits = problem.is_timeout() || scope.and_outer().any(|it| !it.barriers().missed().is_empty());
         let is_interrupted = matches!(problem, Problem::Interrupted);
@@ -88,7 +88,7 @@ impl Peers {
     pub(crate) fn after(scope: &Scope, problem: Option<&Problem>) -> Self {
         let before = scope.view_before_teardown().and_then(|view| view.downcast::<BeforeDrop>().ok());
         let Some(problem) = problem.filter(|problem| !problem.is_skip()) else { return Self::of(scope) };
-        let now = || Self::inspected(scope, Moment::of(scope, problem));
+        let now = || Self::inspected(scope, InspectedFailure::of(scope, problem));
         // A helper that owns the guard may have returned its error to a caller that panics.
         let is_all_dropped =
             || scope.peers().iter().all(|peer| peer.process().is_none()) && scope.incidents().exits().is_empty();
@@ -107,7 +107,10 @@ impl Peers {
         Some(scope.view_before_teardown()?.downcast_ref::<BeforeDrop>()?.peers.clone())
     }
 
-    fn inspected(scope: &Scope, Moment { failed_at, with_awaits, is_interrupted, may_be_late }: Moment) -> Self {
+    fn inspected(
+        scope: &Scope,
+        InspectedFailure { failed_at, with_awaits, is_interrupted, may_be_late }: InspectedFailure,
+    ) -> Self {
         let readings = Readings::of(scope);
         let deadline = Deadline::after(QUESTIONS);
         let peers = Self::sampled(scope, with_awaits, deadline);
@@ -130,7 +133,8 @@ impl Peers {
         let has_polled = scope.lane().polled_until().is_some_and(|until| at < until + AT_ONCE);
         let pids: Vec<_> = peers.all().filter_map(|peer| peer.process()?.1).collect();
         let is_inspected = is_failing || has_calls || has_polled || peer_inspect::may_hang(&pids);
-        let moment = Moment { failed_at: at, with_awaits: has_calls, is_interrupted: false, may_be_late: true };
+        let moment =
+            InspectedFailure { failed_at: at, with_awaits: has_calls, is_interrupted: false, may_be_late: true };
         let peers = if is_inspected { Self::inspected(scope, moment) } else { peers };
         (is_inspected || is_first_server).then(|| Arc::new(BeforeDrop { peers, at, is_inspected }) as View)
     }

@@ -9,7 +9,7 @@ use peer_runtime::os;
 use peer_runtime::scope::Scope;
 use peer_runtime::snapshot::Snapshot;
 
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 /// Both maps have the names of the peers that run on this machine as their keys.
 #[derive(Clone, Default)]
@@ -29,7 +29,7 @@ impl Readings {
         let named = |peer: &Snapshot| Some((peer.name().to_owned(), peer.local_pid()?));
         let (names, pids): (Vec<_>, Vec<_>) =
             hosted.chain(scope.shared_peers().iter().chain(&own).filter_map(named)).unzip();
-        let needs_own = Selection::own().is_one_test() && !scope.shared_servers().processes.is_empty();
+        let needs_own = TestFilter::own().is_one_test() && !scope.shared_servers().processes.is_empty();
         let this = os::read_processes(needs_own.then(std::process::id).as_slice()).into_iter().flatten().next();
         Self {
             connections: this.map(|it| it.connections).unwrap_or_default(),

@@ -5,14 +5,14 @@ use peer_report::report::Nodes;
 use peer_runtime::scope::Scope;
 
 use super::peers::Peers;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 use crate::{concurrent, runner};
 
 /// `hosted` has the peers of shared functions and shared hooks.
 pub(super) fn of(scope: &Scope, peers: &Peers, hosted: &Nodes) -> Vec<Standing> {
     let (since, servers) = (scope.since(), scope.shared_servers().processes);
     let is_shared =
-        concurrent::has_company(scope.test_began(), !Selection::own().is_one_test() && runner::has_libtest());
+        concurrent::has_company(scope.test_began(), !TestFilter::own().is_one_test() && runner::has_libtest());
     let own = peers.own.iter().map(|peer| peer.standing(since));
     let of_groups = peers.of_groups.iter().map(|peer| Standing { is_shared, ..peer.standing(since) });
     // The test may not use the peers of other tests, so their absence and their stops say nothing.

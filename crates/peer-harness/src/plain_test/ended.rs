@@ -23,7 +23,7 @@ const UNDECIDED_LINES: usize = 100;
 
 const FULL_REPORT: &str = "a test gets a full report only if it panics, returns `peer::Result`, or is a `#[peer_test]`";
 
-pub(super) struct Ended {
+pub(super) struct EndedTest {
     pub(super) scope: Scope,
     /// Whether this process runs no other test.
     pub(super) is_alone: bool,
@@ -43,7 +43,7 @@ pub(super) struct Ended {
 }
 
 struct Waiting {
-    tests: Vec<Ended>,
+    tests: Vec<EndedTest>,
     /// The total size of the directories that count towards [`UNDECIDED_BYTES`].
     bytes: u64,
     /// The last output of each test that has had peers and gets no report.
@@ -56,7 +56,7 @@ static WAITING: Mutex<Waiting> =
     Mutex::new(Waiting { tests: Vec::new(), bytes: 0, outputs: Vec::new(), has_shared_output: false });
 
 /// Stores a finished test. Keeps only the evidence that may be needed when its result is decided at process exit.
-pub(super) fn add(mut test: Ended) {
+pub(super) fn add(mut test: EndedTest) {
     let scope = test.scope.clone();
     if !test.seems_failed() {
         test.remarks.clear();
@@ -118,7 +118,7 @@ fn size_of_files(directory: &Path) -> u64 {
 
 /// Whether any finished plain test has panicked or printed a `Failure`.
 pub(crate) fn any_seems_failed() -> bool {
-    WAITING.lock().tests.iter().any(Ended::seems_failed)
+    WAITING.lock().tests.iter().any(EndedTest::seems_failed)
 }
 
 /// Whether a finished plain test has a crash that fails the run.
@@ -152,7 +152,7 @@ pub(crate) fn conclude(has_failed_test: bool, has_passed: bool) {
     report::print_note("", &Note::Problem(text));
 }
 
-impl Ended {
+impl EndedTest {
     fn seems_failed(&self) -> bool {
         !self.reports.is_empty() || self.outcome.attempt.problem.is_some()
     }

@@ -27,7 +27,7 @@ use tokio::sync::watch;
 use super::running::PlainTest;
 use crate::concurrent::Presence;
 use crate::runner;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 thread_local! {
     static LINEAGE: RefCell<Option<Lineage>> = const { RefCell::new(None) };
@@ -163,7 +163,7 @@ pub(super) fn relation() -> Relation {
         Some(Lineage::Founder(Founding(own, _))) => Relation::Founder(Arc::clone(own)),
         Some(Lineage::Descendant(Descendant { owner, threads, sites, is_of_static, .. })) => {
             let find = || name_contains(&Vec::from_iter(sites.iter().copied()), INITIALIZES_STATIC);
-            match !Selection::own().is_one_test() && *is_of_static.get_or_init(find) {
+            match !TestFilter::own().is_one_test() && *is_of_static.get_or_init(find) {
                 true => Relation::OfStatic,
                 false => Relation::Descendant(owner.clone(), threads.clone()),
             }

@@ -13,7 +13,7 @@ use peer_runtime::os::functions::has_symbols;
 use peer_runtime::scope::{Occasion, Scope};
 use peer_runtime::verdicts::verdict::Context;
 
-use super::ended::{self, Ended};
+use super::ended::{self, EndedTest};
 use super::evidence;
 use super::hang::Alarm;
 use crate::event::Note;
@@ -21,7 +21,7 @@ use crate::outcome::{self, Consequences, Peers, Remote};
 use crate::report::{self, Forwarded, Libtest, PlainReport};
 use crate::run::shared::uses;
 use crate::run::shared::wire::Checked;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 use crate::{ending, runner};
 
 /// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
@@ -31,7 +31,7 @@ const REPORTS: usize = 3;
 pub(super) struct PlainTest {
     scope: Scope,
     link: Arc<Mutex<Link>>,
-    state: Mutex<State>,
+    state: Mutex<TestState>,
     /// Whether the peers' output is muted because of a panic, so that its report stays the last output of the test.
     is_unwinding: AtomicBool,
     /// The id of the process that began the test. A forked child has a copy of the test's thread, but lacks the threads
@@ -40,7 +40,7 @@ pub(super) struct PlainTest {
 }
 
 #[derive(Default)]
-struct State {
+struct TestState {
     /// The reports of the test's failures, oldest first.
     reports: Vec<PlainReport>,
     /// How many of them are of other threads than the test's own.
@@ -78,7 +78,8 @@ impl PlainTest {
         since.inspect(|since| scope.set_test_began(*since));
         link.lock().scope = Some(scope.clone());
         ending::plain_test_began(&scope);
-        let state = State { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..State::default() };
+        let state =
+            TestState { forwarded, watchers: Some((Peers::watch(&scope), Alarm::set(&scope))), ..TestState::default() };
         Self { scope, link, state: Mutex::new(state), is_unwinding: AtomicBool::new(false), pid: std::process::id() }
     }
 
@@ -178,7 +179,7 @@ impl PlainTest {
         // Finish on a new thread. Tokio needs thread-locals, and those of the current thread may already have been
         // destroyed. Dropping the watch needs them, too, and would otherwise start a second thread.
         threads::run_apart("peer-test-end", move || {
-            let State { reports, unreported, watchers: _watchers, .. } = { state };
+            let TestState { reports, unreported, watchers: _watchers, .. } = { state };
             ended::add(end(scope, &link, reports, unreported));
         });
     }
@@ -199,9 +200,9 @@ fn take_down(link: &Mutex<Link>, test: &str, report: String) {
 }
 
 /// Ends the scope of a test, and collects what its report may need.
-fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Option<Problem>) -> Ended {
+fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Option<Problem>) -> EndedTest {
     let note = |note| report::print_note(scope.name(), &note);
-    let is_alone = Selection::own().is_one_test();
+    let is_alone = TestFilter::own().is_one_test();
     // The exit status may yet show that the test has returned an error.
     let before_guards = (is_alone && problem.is_none()).then(|| Peers::before_teardown(&scope)).flatten();
     if is_alone {
@@ -239,5 +240,5 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     }
     let remarks = Consequences::of(incidents, outcome::Ended::Failed).warnings;
     let [warnings, remarks] = [warnings, remarks].map(|own| [own, shared.clone()].concat());
-    Ended { is_alone, scope, reports, outcome, crash, of_hosts, warnings, remarks }
+    EndedTest { is_alone, scope, reports, outcome, crash, of_hosts, warnings, remarks }
 }

@@ -4,12 +4,12 @@ use peer_base::diag::libraries::libtest;
 use peer_runtime::os::functions::{callers, has_symbols, name_contains};
 
 use crate::runner;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 /// Whether a thread with this name runs a test, given that the main thread has started it.
 pub(super) fn is_test(name: &str) -> bool {
     let is_path = name.chars().all(|c| !c.is_ascii() || c.is_ascii_alphanumeric() || "_:#".contains(c));
-    match Selection::own().names() {
+    match TestFilter::own().names() {
         [] => is_path && runner::has_libtest(),
         selected => is_path && selected.iter().any(|test| test == name),
     }
@@ -18,7 +18,7 @@ pub(super) fn is_test(name: &str) -> bool {
 /// Whether the calling thread runs a test, in a build that does not know who has started a thread.
 pub(super) fn runs_test() -> bool {
     std::thread::current().name().is_some_and(|name| name != "main" && is_test(name))
-        && (!Selection::own().names().is_empty() || may_be_called_by(libtest::CALLER))
+        && (!TestFilter::own().names().is_empty() || may_be_called_by(libtest::CALLER))
 }
 
 /// Whether the calling thread is printing the error that its test has returned.

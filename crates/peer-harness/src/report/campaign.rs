@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use peer_report::campaign::{Campaign, Finding, Shrunk, State};
+use peer_report::campaign::{Campaign, CampaignFinding, Shrunk, State};
 use peer_report::report::{OF_CAMPAIGN, Report};
 
 #[cfg(feature = "harness")]
@@ -93,7 +93,7 @@ impl Campaigns {
 }
 
 /// Names the cause of a finding, and its bundle.
-fn described(Finding { headline, bundle, .. }: &Finding) -> String {
+fn described(CampaignFinding { headline, bundle, .. }: &CampaignFinding) -> String {
     bundle.iter().fold(headline.clone(), |text, page| format!("{text}; its bundle: {}", page.display()))
 }
 
@@ -131,7 +131,7 @@ impl Shown {
     }
 
     /// Returns the lines about the findings that are new, or have just been shrunk.
-    fn update_findings(&mut self, findings: &mut [Finding]) -> Vec<String> {
+    fn update_findings(&mut self, findings: &mut [CampaignFinding]) -> Vec<String> {
         let mut lines = Vec::new();
         for (index, (finding, (page, result))) in findings.iter_mut().zip(&mut self.findings).enumerate() {
             let (before, round) = (self.last.findings.get(index), finding.round);

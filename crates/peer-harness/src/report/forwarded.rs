@@ -15,14 +15,14 @@ const LIMIT: usize = 16 << 20;
 /// How long a test waits for the lines so far to be printed.
 const FLUSHED: Duration = Duration::from_secs(2);
 
-enum Message {
+enum Queued {
     Line(String),
     /// Dropping the sender tells the test that the earlier lines are printed.
     Flush(mpsc::Sender<()>),
     End,
 }
 
-pub(crate) struct Forwarded(mpsc::Sender<Message>);
+pub(crate) struct Forwarded(mpsc::Sender<Queued>);
 
 impl Forwarded {
     /// Must be called on a thread of the test, whose capture the new thread inherits.
@@ -32,13 +32,13 @@ impl Forwarded {
             let mut printed = 0;
             for message in messages {
                 match message {
-                    Message::Line(line) if printed < LIMIT => {
+                    Queued::Line(line) if printed < LIMIT => {
                         printed += line.len();
                         print_captured(if printed < LIMIT { &line } else { "[peer] the later output is left out" });
                     }
-                    Message::Line(_) => {}
-                    Message::Flush(done) => drop(done),
-                    Message::End => return,
+                    Queued::Line(_) => {}
+                    Queued::Flush(done) => drop(done),
+                    Queued::End => return,
                 }
             }
         };
@@ -48,17 +48,17 @@ impl Forwarded {
     pub(crate) fn show(&self) -> Show {
         let sender = self.0.clone();
         // A send fails only after the test has ended.
-        Arc::new(move |label, line| drop(sender.send(Message::Line(notes::live(label.as_deref(), &line)))))
+        Arc::new(move |label, line| drop(sender.send(Queued::Line(notes::live(label.as_deref(), &line)))))
     }
 
     pub(crate) fn flush(&self) {
         let (done, printed) = mpsc::channel();
-        let _ = self.0.send(Message::Flush(done)).map(|()| printed.recv_timeout(FLUSHED));
+        let _ = self.0.send(Queued::Flush(done)).map(|()| printed.recv_timeout(FLUSHED));
     }
 }
 
 impl Drop for Forwarded {
     fn drop(&mut self) {
-        let _ = self.0.send(Message::End);
+        let _ = self.0.send(Queued::End);
     }
 }

@@ -330,7 +330,7 @@ impl Teardown<'_> {
 fn ended(test: &Test, outcome: &AttemptOutcome) -> Ended {
     match &outcome.attempt.problem {
         problem if test.should_panic.accepts(problem.as_ref()) => Ended::Passed,
-        Some(problem) if problem.is_skip() => Ended::Skipped,
+        Some(problem) if problem.is_skip() => Ended::CutShort,
         _ => Ended::Failed,
     }
 }

@@ -162,9 +162,9 @@ impl Hooks<'_> {
             }
             Err(failed) => failed,
         };
-        let ended = if failed.attempt.is_skip() { Ended::Skipped } else { Ended::Failed };
+        let ended = if failed.attempt.is_skip() { Ended::CutShort } else { Ended::Failed };
         let incident = scope.conclude(ended, (self.sink, &owner));
-        let crash = if ended == Ended::Skipped { scope.crash() } else { None };
+        let crash = if ended == Ended::CutShort { scope.crash() } else { None };
         let mut failed = crash.or(incident).unwrap_or(failed);
         // End the scope first, so that the hook's report can mention a thread that is still blocked.
         scope.end(failed.attempt.is_skip(), Some(&mut failed), (self.sink, &owner));

@@ -13,7 +13,7 @@ use peer_report::problem::Problem;
 use super::hooks::{Hooks, Open, Refusal};
 use crate::declare::Group;
 use crate::plan::Branch;
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 /// All groups that a test has needed. Each comes after the groups around it.
 static ALL: Mutex<Vec<Arc<Lasting>>> = Mutex::new(Vec::new());
@@ -22,11 +22,11 @@ pub(super) struct Lasting {
     group: &'static Group,
     /// Held while the init hook runs.
     opening: Mutex<()>,
-    state: Mutex<State>,
+    state: Mutex<GroupState>,
 }
 
 #[derive(Default)]
-struct State {
+struct GroupState {
     open: Option<Open>,
     /// Why the group did not open, and the test that has reported it.
     refusal: Option<(Refusal, String)>,
@@ -71,7 +71,7 @@ impl Lasting {
                 drop(state);
                 let opened = open();
                 state = self.state.lock();
-                state.remaining = Selection::own().members(self.group);
+                state.remaining = TestFilter::own().members(self.group);
                 state.open =
                     Some(opened.inspect_err(|refusal| state.refusal = Some((refusal.clone(), test.to_owned())))?);
             }
@@ -110,7 +110,7 @@ pub(crate) fn take_due(due: Due) -> Vec<(Open, bool)> {
             Due::All => true,
         };
         if state.open.is_some() && state.users == 0 && is_due() {
-            let State { open, has_failed, .. } = std::mem::take(&mut *state);
+            let GroupState { open, has_failed, .. } = std::mem::take(&mut *state);
             taken.extend(open.map(|open| (lasting.group, open, has_failed)));
         }
     }

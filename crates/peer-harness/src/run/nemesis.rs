@@ -23,7 +23,7 @@ pub struct Trials {
     /// Runs one attempt of a test in the round with this number, and perhaps more to shrink its schedule.
     pub attempt: fn(&Attempting<'_>, u32) -> AttemptOutcome,
     /// Runs the first attempt of a test, and a campaign if that has a nemesis.
-    pub campaign: fn(&Campaigning<'_>) -> Ended,
+    pub campaign: fn(&Campaigning<'_>) -> CampaignOutcome,
 }
 
 /// An attempt of a test that is about to run.
@@ -65,7 +65,7 @@ pub struct Campaigning<'a> {
     pub report: &'a (dyn Fn(AttemptOutcome, TestVerdict, Option<u32>) -> String + Sync),
 }
 
-pub enum Ended {
+pub enum CampaignOutcome {
     /// The test cannot run in rounds, and this is its first attempt.
     Ordinary(Box<AttemptOutcome>),
     /// All results are reported.
@@ -106,6 +106,6 @@ pub(crate) fn attempt(attempting: &Attempting<'_>, round: u32) -> AttemptOutcome
 }
 
 /// Returns `None` if no test of this executable can have a nemesis.
-pub(crate) fn campaign(campaigning: &Campaigning<'_>) -> Option<Ended> {
+pub(crate) fn campaign(campaigning: &Campaigning<'_>) -> Option<CampaignOutcome> {
     Some((PEER_TRIALS.first()?.campaign)(campaigning))
 }

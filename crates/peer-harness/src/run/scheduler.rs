@@ -22,7 +22,7 @@ use super::attempt::{self, Level, Surroundings};
 use super::cancel::Cancel;
 use super::hooks::{Hooks, Open, Refusal};
 use super::lasting::Lasting;
-use super::nemesis::{self, Attempting, Campaigning, Ended, Run};
+use super::nemesis::{self, Attempting, CampaignOutcome, Campaigning, Run};
 use super::options::Options;
 use super::permits::{Limiter, Permit};
 use super::results::Results;
@@ -358,8 +358,10 @@ impl Scheduler<'_> {
                     .then(|| self.campaign(attempting, &context.limiter, (&permit, is_sequence)))
                     .flatten()
                 {
-                    Some(Ended::Campaign(verdict)) => (of_campaign = Some(verdict), AttemptOutcome::default()).1,
-                    Some(Ended::Ordinary(outcome)) => *outcome,
+                    Some(CampaignOutcome::Campaign(verdict)) => {
+                        (of_campaign = Some(verdict), AttemptOutcome::default()).1
+                    }
+                    Some(CampaignOutcome::Ordinary(outcome)) => *outcome,
                     None => nemesis::attempt(&attempting, overall_round),
                 }
             });
@@ -388,7 +390,7 @@ impl Scheduler<'_> {
         attempting: Attempting<'_>,
         limiter: &Limiter,
         (permit, is_sequence): (&Mutex<Option<Arc<Permit>>>, bool),
-    ) -> Option<Ended> {
+    ) -> Option<CampaignOutcome> {
         let test = attempting.test;
         nemesis::campaign(&Campaigning {
             attempting,

@@ -1,7 +1,7 @@
 //! The page of a campaign: its findings, its warnings, which faults met which roles and events, and the rare events.
 
 use super::html::{FILE, STYLE, escaped};
-use crate::campaign::{Campaign, Finding, Meeting, REGRESSION_FILE, SHRUNK_FILE, Seen, State, clock, counted};
+use crate::campaign::{Campaign, CampaignFinding, Meeting, REGRESSION_FILE, SHRUNK_FILE, Seen, State, clock, counted};
 
 pub fn of_campaign(campaign: &Campaign) -> String {
     let (took, limit) = (clock(campaign.took), clock(campaign.limit));
@@ -39,7 +39,7 @@ fn section(heading: &str, body: String) -> String {
     if body.is_empty() { body } else { format!("<h2>{heading}</h2>\n{body}") }
 }
 
-fn finding(finding @ Finding { headline, count, round, after, is_shrinking, .. }: &Finding) -> String {
+fn finding(finding @ CampaignFinding { headline, count, round, after, is_shrinking, .. }: &CampaignFinding) -> String {
     // The path needs no escaping: the names of bundles contain no characters that are special in a URL.
     let link =
         |file, text| finding.directory().map(|it| format!("<a href=\"{it}/{file}\">{text}</a>")).unwrap_or_default();
@@ -86,11 +86,11 @@ mod tests {
         let shrunk = Some(Shrunk { schedule: text(), ..Shrunk::default() });
         let page = of_campaign(&Campaign {
             test: text(),
-            findings: vec![Finding {
+            findings: vec![CampaignFinding {
                 headline: text(),
                 shrunk,
                 bundle: Some("/run/a-2/index.html".into()),
-                ..Finding::default()
+                ..CampaignFinding::default()
             }],
             meetings: vec![Meeting { fault: text(), role: text(), event: text(), ..Meeting::default() }],
             events: [(text(), Seen::default())].into(),

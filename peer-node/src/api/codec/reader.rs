@@ -6,13 +6,13 @@ use postcard::{Error, Result};
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-pub(super) struct Reader<'de> {
+pub(super) struct PostcardReader<'de> {
     postcard: postcard::Deserializer<'de, Slice<'de>>,
     /// The length of the whole input.
     length: usize,
 }
 
-impl<'de> Reader<'de> {
+impl<'de> PostcardReader<'de> {
     pub(super) fn new(bytes: &'de [u8]) -> Self {
         Self { postcard: postcard::Deserializer::from_bytes(bytes), length: bytes.len() }
     }
@@ -38,7 +38,7 @@ macro_rules! scalars {
 
 type Name = &'static str;
 
-impl<'de> Deserializer<'de> for &mut Reader<'de> {
+impl<'de> Deserializer<'de> for &mut PostcardReader<'de> {
     type Error = Error;
 
     scalars! {
@@ -99,7 +99,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 /// The items of a sequence, or the entries of a map.
 struct Parts<'a, 'de> {
     left: usize,
-    reader: &'a mut Reader<'de>,
+    reader: &'a mut PostcardReader<'de>,
 }
 
 impl<'de> SeqAccess<'de> for Parts<'_, 'de> {
@@ -136,7 +136,7 @@ impl<'de> MapAccess<'de> for Parts<'_, 'de> {
     }
 }
 
-impl<'de> EnumAccess<'de> for &mut Reader<'de> {
+impl<'de> EnumAccess<'de> for &mut PostcardReader<'de> {
     type Error = Error;
     type Variant = Self;
 
@@ -146,7 +146,7 @@ impl<'de> EnumAccess<'de> for &mut Reader<'de> {
     }
 }
 
-impl<'de> VariantAccess<'de> for &mut Reader<'de> {
+impl<'de> VariantAccess<'de> for &mut PostcardReader<'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<()> {

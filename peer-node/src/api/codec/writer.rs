@@ -7,9 +7,9 @@ use postcard::ser_flavors::Flavor;
 use postcard::{Error, Result};
 use serde::{Serialize, Serializer, ser};
 
-pub(super) struct Writer<'a>(postcard::Serializer<Appending<'a>>);
+pub(super) struct PostcardWriter<'a>(postcard::Serializer<Appending<'a>>);
 
-impl<'a> Writer<'a> {
+impl<'a> PostcardWriter<'a> {
     pub(super) fn new(out: &'a mut Vec<u8>) -> Self {
         Self(postcard::Serializer { output: Appending(out) })
     }
@@ -39,7 +39,7 @@ macro_rules! compounds {
 
 type Name = &'static str;
 
-impl Serializer for &mut Writer<'_> {
+impl Serializer for &mut PostcardWriter<'_> {
     type Ok = ();
     type Error = Error;
 
@@ -113,7 +113,7 @@ impl Serializer for &mut Writer<'_> {
 /// terminator.
 macro_rules! parts {
     ($($parts:ident: $($method:ident($($key:ty)?))+;)*) => { $(
-        impl ser::$parts for &mut Writer<'_> {
+        impl ser::$parts for &mut PostcardWriter<'_> {
             type Ok = ();
             type Error = Error;
 

@@ -12,7 +12,7 @@ use crate::term::{Pid, Term};
 
 /// The parsed command line of a peer that OTP started.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Arguments {
+pub(super) struct CommandLine {
     /// The flags of `erl`.
     pub(super) flags: Vec<Flag>,
     pub(super) connect: Connect,
@@ -48,7 +48,7 @@ const FIXED: [(&str, usize); 18] = [
     ("-env", 2),
 ];
 
-impl Arguments {
+impl CommandLine {
     /// Parses the process arguments. Returns `None` if they do not start an OTP peer.
     pub(super) fn find(args: &[OsString]) -> Option<Self> {
         let text = |at: usize| args.get(at).and_then(|arg| arg.to_str());
@@ -123,8 +123,8 @@ fn addresses(list: &str, port: u16) -> Vec<SocketAddr> {
 mod tests {
     use super::*;
 
-    fn found(line: &str) -> Option<Arguments> {
-        Arguments::find(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
+    fn found(line: &str) -> Option<CommandLine> {
+        CommandLine::find(&line.split(' ').map(OsString::from).collect::<Vec<_>>())
     }
 
     #[test]

@@ -4,22 +4,22 @@ use crate::os::procfs::{Proc, RunState, Stat};
 
 /// A snapshot of the main thread's scheduling counters.
 #[derive(Debug)]
-pub struct MainThread(Option<Activity>);
+pub struct MainThread(Option<Sample>);
 
 impl MainThread {
     pub fn now() -> Self {
-        Self(Activity::read())
+        Self(Sample::read())
     }
 
     /// Whether the main thread has blocked since this snapshot. This is an estimate from the kernel's counters. Returns
     /// `true` if the counters are unavailable.
     pub fn has_waited_since(&self) -> bool {
-        self.0.zip(Activity::read()).is_none_or(|(before, now)| now.has_waited_since(before))
+        self.0.zip(Sample::read()).is_none_or(|(before, now)| now.has_waited_since(before))
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Activity {
+struct Sample {
     state: RunState,
     /// The number of voluntary context switches.
     switches: u64,
@@ -27,7 +27,7 @@ struct Activity {
     major_faults: u64,
 }
 
-impl Activity {
+impl Sample {
     fn read() -> Option<Self> {
         let stat = Proc::OwnTask(std::process::id()).stat().ok()?;
         let switches = Proc::Own.status().ok()?.waits()?;
@@ -53,9 +53,9 @@ mod tests {
 
     #[test]
     fn a_page_fault_is_not_a_wait() {
-        let before = Activity { state: Runnable, switches: 10, major_faults: 4 };
+        let before = Sample { state: Runnable, switches: 10, major_faults: 4 };
         let has_waited =
-            |state, switches, major_faults| Activity { state, switches, major_faults }.has_waited_since(before);
+            |state, switches, major_faults| Sample { state, switches, major_faults }.has_waited_since(before);
         assert!(!has_waited(Runnable, 10, 4));
         assert!(!has_waited(Runnable, 12, 6));
         assert!(!has_waited(Runnable, 10, 5));

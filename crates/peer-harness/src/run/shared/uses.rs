@@ -11,7 +11,7 @@ use peer_runtime::scope::{self, Scope, SharedServers};
 
 use super::client::Client;
 use super::wire::{Address, Checked, Reach, Request};
-use crate::selection::Selection;
+use crate::selection::TestFilter;
 
 type Clients = BTreeMap<Address, Arc<Client>>;
 
@@ -104,7 +104,7 @@ pub(crate) fn check(scope: &Scope) -> Checked {
     let (test, ended, policy) = (scope.name().to_owned(), SystemTime::now(), scope.incidents().policy());
     let request = Request::Check { test, began: ended - scope.since().elapsed(), ended, policy };
     let used = of(scope);
-    if Selection::own().is_one_test() && scope.outer().is_empty() {
+    if TestFilter::own().is_one_test() && scope.outer().is_empty() {
         // No test or hook follows in this process, so a later incident is one of another process's test.
         UNCHECKED.lock().retain(|address, _| !used.contains_key(address));
     }
