@@ -17,7 +17,6 @@ pub mod awaits;
 mod barrier;
 mod boot;
 mod call;
-mod debugger;
 mod descriptors;
 #[cfg_attr(not(feature = "erlang"), path = "node/erlang/none.rs")]
 pub mod erlang;

@@ -11,7 +11,6 @@ use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, MapAccess, SeqAcc
 
 use super::display::shown;
 use super::error::InvalidTerm;
-use super::items::Items;
 use super::mapping::{ATOM, TERM, is_name, is_none, snake};
 use super::reader::{Reader, Token, magnitude, signed};
 use super::writer::{BYTES, TRUE};
@@ -356,6 +355,33 @@ impl<'de> SeqAccess<'de> for Sequence<'_, 'de> {
 
     fn size_hint(&self) -> Option<usize> {
         Some(self.items.left())
+    }
+}
+
+/// The remaining items of a sequence that is being deserialized.
+enum Items<'a> {
+    Terms(usize),
+    Bytes(&'a [u8]),
+}
+
+impl<'a> Items<'a> {
+    /// Returns the items of a list, a string or a binary. A tuple is accepted only if the target type has a fixed
+    /// length (`is_fixed`).
+    fn of(token: &Token<'a>, is_fixed: bool) -> Option<Self> {
+        match *token {
+            Token::Tuple(items) if is_fixed => Some(Self::Terms(items)),
+            Token::List(items) => Some(Self::Terms(items)),
+            Token::Nil => Some(Self::Terms(0)),
+            Token::Text(bytes) | Token::Binary(bytes) => Some(Self::Bytes(bytes)),
+            _ => None,
+        }
+    }
+
+    fn left(&self) -> usize {
+        match self {
+            Self::Terms(left) => *left,
+            Self::Bytes(bytes) => bytes.len(),
+        }
     }
 }
 

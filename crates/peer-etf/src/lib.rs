@@ -20,7 +20,6 @@ use serde::de::DeserializeOwned;
 mod de;
 mod display;
 mod error;
-mod items;
 mod mapping;
 pub mod printed;
 pub mod reader;

@@ -62,7 +62,7 @@ impl RankFailure {
     }
 
     /// Like [`reason`](Self::reason), but with the source location.
-    pub fn located_reason(&self) -> String {
+    pub(crate) fn located_reason(&self) -> String {
         self.location.as_ref().map_or_else(|| self.reason(), |at| format!("{} at {at}:\n{}", self.verb(), self.message))
     }
 

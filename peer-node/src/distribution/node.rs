@@ -91,8 +91,7 @@ pub struct NodeOptions {
     name: Option<String>,
     cookie: Option<String>,
     /// Pairs of node name and cookie, for nodes that do not use the default cookie.
-    #[doc(hidden)]
-    pub cookies: Vec<(String, String)>,
+    pub(crate) cookies: Vec<(String, String)>,
     #[doc(hidden)]
     pub listen: Listen,
     epmd_port: Option<u16>,

@@ -6,14 +6,14 @@ use std::os::fd::OwnedFd;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
-use peer_base::os;
+use peer_base::os::{self, processes};
 use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED};
+use peer_base::util::timeouts::{self, Deadline, HEARTBEATS_MISSED, LOOK_AGAIN, debugged};
 use peer_base::util::{name, setting};
 
 use super::erlang_origin::ErlangOrigin;
 use super::runtime::NodeRuntime;
-use super::{debugger, descriptors, halt, input, tunnel};
+use super::{descriptors, halt, input, tunnel};
 use crate::protocol::link::blocking::{self, Incoming, Outgoing};
 use crate::protocol::wire::frame::Stream;
 use crate::protocol::wire::message::{self, BootSpec, Connect, ToOrigin, ToPeer};
@@ -49,10 +49,28 @@ pub(crate) fn prepare(args: Vec<OsString>) -> Prepared {
     halt::find_keeper();
     match try_prepare(args) {
         Ok(prepared) => {
-            debugger::wait(prepared.name());
+            wait_for_debugger(prepared.name());
             prepared
         }
         Err(error) => fail(&error.to_string()),
+    }
+}
+
+/// Waits for a debugger if this node's name contains the value of `PEER_DEBUG`. Runs before main, so that the debugger
+/// can set breakpoints.
+fn wait_for_debugger(name: &str) {
+    if !debugged().is_some_and(|part| name.contains(part)) {
+        return;
+    }
+    let debugger = os::allow_debugger();
+    let pid = std::process::id();
+    // Writing fails only if the console is closed, and then nobody would read the message.
+    let _ = writeln!(io::stderr(), "[peer] waits for a debugger: {debugger} -p {pid}, then `continue`");
+    // There is no deadline, because a person attaches the debugger. If the origin exits, the keeper (the helper process
+    // that supervises this node) ends this process.
+    while !processes::is_debugged() {
+        // Poll, because no event signals that a debugger has attached.
+        std::thread::park_timeout(LOOK_AGAIN);
     }
 }
 

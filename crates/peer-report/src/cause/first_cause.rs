@@ -78,7 +78,7 @@ impl FirstCause {
     }
 
     /// Whether a node hangs, so that a longer time limit would not help.
-    pub fn is_hang(&self) -> bool {
+    pub(crate) fn is_hang(&self) -> bool {
         self.head().is_some_and(|head| head.before().is_none())
     }
 

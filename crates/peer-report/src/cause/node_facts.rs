@@ -94,12 +94,8 @@ impl NodeFacts {
         }
     }
 
-    pub fn is_empty(&self) -> bool {
-        *self == Self::default()
-    }
-
     /// Whether a fact says more than the test's own failure, and so may come before it.
-    pub fn stand_out(&self) -> bool {
+    pub(crate) fn stand_out(&self) -> bool {
         let Self { pressures, absent, closed, sessions, logs, .. } = self;
         !(pressures.is_empty() && absent.is_empty() && closed.is_empty() && sessions.is_empty())
             || self.escapes.as_ref().is_some_and(|escapes| !escapes.is_empty())
@@ -107,7 +103,7 @@ impl NodeFacts {
     }
 
     /// The first node that has run out of file descriptors, or has reached one of its own memory limits.
-    pub fn has_exhausted(&self) -> Option<&NodeId> {
+    pub(crate) fn has_exhausted(&self) -> Option<&NodeId> {
         self.pressures.iter().find(|(pressure, _)| pressure.is_at_limit())?.1.first()
     }
 }

@@ -40,7 +40,7 @@ impl<'a> Object<'a> {
         }
     }
 
-    pub fn with_all(self, field: &'static str, objects: impl Iterator<Item = Self>) -> Self {
+    pub(crate) fn with_all(self, field: &'static str, objects: impl Iterator<Item = Self>) -> Self {
         self.with(field, objects.collect::<Vec<_>>())
     }
 

@@ -15,7 +15,7 @@ pub fn some(texts: &[String]) -> Option<&[String]> {
 }
 
 /// The JSON object for a node as it was when its test ended. `of_group` says whether other tests share the node.
-pub fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
+pub(crate) fn node_then((node, of_group): (&Description, bool)) -> Object<'_> {
     Object::default()
         .with("name", node.node.as_str())
         .with_some("label", node.id.label.as_deref())
@@ -33,7 +33,7 @@ fn output_line(line: &Line) -> Object<'_> {
         .with("text", line.text.as_str())
 }
 
-pub fn directory(path: Option<&Path>) -> Option<String> {
+pub(crate) fn directory(path: Option<&Path>) -> Option<String> {
     path.map(|path| path.to_string_lossy().into_owned())
 }
 

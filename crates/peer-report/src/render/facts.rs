@@ -182,14 +182,15 @@ mod tests {
 
     #[test]
     fn healthy_nodes_have_no_facts() {
-        assert!(of_limits([sockets(86, 0), memory(MemoryLimit::Data, 179), Limits::default()]).is_empty());
+        let facts = of_limits([sockets(86, 0), memory(MemoryLimit::Data, 179), Limits::default()]);
+        assert!(facts == NodeFacts::default());
         let facts = of_output(&[
             (1, "n0", "INFO kv: 0 errors"),
             (2, "n0", "[peer] cannot resume it: Broken pipe (os error 32)"),
             (3, "", "ERROR the test has logged this"),
             (10, "n0", "ERROR after the failure"),
         ]);
-        assert!(facts.is_empty() && lines(&facts).is_empty() && facts.has_exhausted().is_none());
+        assert!(facts == NodeFacts::default() && lines(&facts).is_empty() && facts.has_exhausted().is_none());
     }
 
     #[test]

@@ -73,7 +73,7 @@ impl<'a> Details<'a> {
     }
 
     /// The short name of each node, for the node column of the output.
-    pub fn short_names(&self) -> ShortNames<'_> {
+    pub(crate) fn short_names(&self) -> ShortNames<'_> {
         let nodes = self.attempt.nodes.all().map(|(node, _)| &*node.id.name);
         ShortNames::of(nodes.chain(self.lines().map(|line| line.node.as_str())), &self.attempt.labels)
     }

@@ -13,7 +13,6 @@ use peer_base::util::mutex::{Condvar, Mutex};
 use peer_base::util::threads;
 use peer_base::util::timeouts::BACKTRACE;
 
-use super::aborting::ABORTING;
 use super::frames::{self, Frames};
 use super::list::{LIST, Listed};
 use super::payload;
@@ -24,6 +23,12 @@ use crate::diag::failure;
 const REMEMBERED: usize = 256;
 
 pub(super) const UNKNOWN: &str = "unknown place";
+
+/// The messages of the standard library for a panic that aborts the process.
+pub const ABORTING: [&str; 2] = [IN_CLEANUP, "panic in a function that cannot unwind"];
+
+/// The standard library's abort message for a panic during another panic.
+pub const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
 /// A panic as the hook saw it.
 #[derive(Clone)]

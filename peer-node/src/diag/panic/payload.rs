@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Calls `drops`, a closure that drops a value after a panic. If the value's destructor panics too, that panic is
 /// ignored.
-pub fn quietly(drops: impl FnOnce()) {
+pub(crate) fn quietly(drops: impl FnOnce()) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(drops)) {
         std::mem::forget(payload);
     }
