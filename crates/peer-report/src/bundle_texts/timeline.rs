@@ -1,11 +1,11 @@
 //! `timeline.jsonl`: the output and the activities of the test and its nodes, sorted by time. `docs/src/formats.md`
 //! documents the fields.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use peer_base::diag::location::Location;
 use peer_base::util::{sanitize, sort};
+use serde::{Serialize, Serializer};
 
 use crate::cause::first_cause::Finding;
 use crate::facts::description::Description;
@@ -15,7 +15,7 @@ use crate::facts::timeline::{ActivityKind, TestActivity};
 use crate::foreign::log_groups::Sorted;
 use crate::foreign::log_lines::{Level, Logged, structured};
 use crate::foreign::places;
-use crate::json::object::Object;
+use crate::json::object;
 use crate::render::nodes::seconds;
 use crate::render::result::Rendered;
 use crate::render::short_names::local;
@@ -23,24 +23,47 @@ use crate::render::short_names::local;
 /// The format version of `summary.json` and `timeline.jsonl`. Adding fields or event kinds does not change the version.
 pub(super) const VERSION: u32 = 1;
 
+/// One line of the file.
+#[derive(Default, Serialize)]
 struct Event<'a> {
+    version: u32,
+    #[serde(serialize_with = "as_seconds")]
     at: Duration,
-    took: Option<Duration>,
-    node: &'a str,
-    /// For a band (a long-lasting fault), the nodes that it affects.
-    nodes: Option<&'a [String]>,
     kind: &'static str,
-    text: Cow<'a, str>,
-    /// For a line of output, how serious it is. A node's line also has a number that similar lines share.
-    level: Level,
+    node: &'a str,
+    text: String,
+    /// The level and the message of a structured log line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    took: Option<f64>,
+    /// For a band (a long-lasting fault), the nodes that it affects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    nodes: Option<&'a [String]>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    error: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    warning: bool,
+    /// For a node's line of output, a number that similar lines share.
+    #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<usize>,
 }
 
-impl<'a> Event<'a> {
+impl Event<'_> {
     /// Creates an event that belongs to the test itself, not to a node.
-    fn new(at: Duration, kind: &'static str, text: impl Into<Cow<'a, str>>) -> Self {
-        Self { at, took: None, node: "", nodes: None, kind, text: text.into(), level: Level::Info, group: None }
+    fn new(at: Duration, kind: &'static str, text: impl AsRef<str>) -> Self {
+        let plain = |text: &str| sanitize::text(text).into_owned();
+        let message = structured(text.as_ref()).map(|(level, text)| plain(&format!("{level} {text}")));
+        Self { version: VERSION, at, kind, text: plain(text.as_ref()), message, ..Self::default() }
     }
+
+    fn with_level(self, level: Level) -> Self {
+        Self { error: level == Level::Error, warning: level == Level::Warning, ..self }
+    }
+}
+
+fn as_seconds<S: Serializer>(time: &Duration, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_f64(time.as_secs_f64())
 }
 
 /// `sorted` has an entry for each line of the attempt's output.
@@ -49,7 +72,7 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
     let mut events: Vec<_> = last.nodes.all().flat_map(|(node, _)| activities(node)).collect();
     for band in &last.bands {
         events.push(Event {
-            took: Some(band.took),
+            took: Some(band.took.as_secs_f64()),
             nodes: Some(&band.nodes),
             ..Event::new(band.at, "band", &band.text)
         });
@@ -65,23 +88,7 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
     events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
     sort::by_key(&mut events, |event| event.at);
-    let line = |Event { at, took, node, nodes, kind, text, level, group }: &Event<'_>| {
-        let message = structured(text).map(|(level, text)| sanitize::text(&format!("{level} {text}")).into_owned());
-        Object::default()
-            .with("version", VERSION)
-            .with("at", at.as_secs_f64())
-            .with("kind", *kind)
-            .with("node", *node)
-            .with("text", &*sanitize::text(text))
-            .with_some("message", message)
-            .with_some("took", took.map(|took| took.as_secs_f64()))
-            .with_some("nodes", *nodes)
-            .with_some("error", (*level == Level::Error).then_some(true))
-            .with_some("warning", (*level == Level::Warning).then_some(true))
-            .with_some("group", *group)
-            .line()
-    };
-    events.iter().map(line).collect()
+    events.iter().map(object::line).collect()
 }
 
 /// Returns the events for a peer's activities.
@@ -101,7 +108,7 @@ fn activities(Description { id, activities, crash, .. }: &Description) -> Vec<Ev
             Some(why) => Event::new(activity.at, "crash", format!("crashed: {why}")),
             None => Event::new(activity.at, kind, activity.to_string()),
         };
-        events.push(Event { took: lasts.then_some(activity.took), node: &id.name, ..event });
+        events.push(Event { took: lasts.then_some(activity.took.as_secs_f64()), node: &id.name, ..event });
     }
     events
 }
@@ -116,7 +123,7 @@ fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a
     };
     let sorted = Some(sorted).filter(|_| line.kind == LineKind::Output);
     let (level, group) = (sorted.map_or(Level::Info, |it| it.level), sorted.map(|it| it.group));
-    Event { node: local(&line.node), level, group, ..Event::new(line.at, kind, &line.text) }
+    Event { node: local(&line.node), group, ..Event::new(line.at, kind, &line.text).with_level(level) }
 }
 
 /// The locations of the panics that are reported as a finding, a failure or the reason for a crash. Any other panic was
@@ -138,7 +145,7 @@ fn reported_panics(Rendered { last, diagnosis, .. }: &Rendered<'_>) -> Vec<Locat
 /// Returns the event for something that the test itself did.
 fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
     match activity {
-        TestActivity::Line { at, text } => Event { level: Logged::of(text).level, ..Event::new(*at, "output", text) },
+        TestActivity::Line { at, text } => Event::new(*at, "output", text).with_level(Logged::of(text).level),
         TestActivity::Dropped { at, lines } => {
             Event::new(*at, "note", format!("[peer] the first {lines} lines of the test are left out"))
         }
@@ -147,12 +154,12 @@ fn of_test<'a>(activity: &'a TestActivity, labels: &Labels) -> Event<'a> {
             let result =
                 failure.as_ref().map_or_else(|| "succeeded".to_owned(), |why| format!("failed: {}", labels.apply(why)));
             let text = format!("`eventually` at {location}, {which} {result}");
-            Event { took: Some(*took), ..Event::new(*at, "eventually", text) }
+            Event { took: Some(took.as_secs_f64()), ..Event::new(*at, "eventually", text) }
         }
         TestActivity::Connection { at, took, node, port, unanswered } => {
             let request = unanswered.map(|sent| format!(", with no answer to a request sent at {}", seconds(sent)));
             let text = format!("a connection to {node} (port {port}){}", request.unwrap_or_default());
-            Event { took: Some(*took), ..Event::new(*at, "connection", labels.apply(&text)) }
+            Event { took: Some(took.as_secs_f64()), ..Event::new(*at, "connection", labels.apply(&text)) }
         }
     }
 }

@@ -1,4 +1,6 @@
 //! JSON objects for `--format json`. Each object is written on one line.
+//!
+//! [`Object`] is for formats that compute most of their fields, where a derived struct would list each field twice.
 
 use std::borrow::Cow;
 
@@ -44,15 +46,19 @@ impl<'a> Object<'a> {
         self.with(field, objects.collect::<Vec<_>>())
     }
 
-    /// Serializes the object as one line. Escapes `##[`, which GitHub's runner would interpret as a command.
     pub fn line(&self) -> String {
-        let mut buffer = vec![0; ROOM];
-        loop {
-            match serde_json_core::to_slice(self, &mut buffer) {
-                Ok(length) => return String::from_utf8_lossy(&buffer[..length]).replace("##[", "##\\u005b") + "\n",
-                Err(Error::BufferFull) => buffer.resize(buffer.len() * 2, 0),
-                Err(error) => unreachable!("texts, numbers and lists can be written as JSON: {error}"),
-            }
+        line(self)
+    }
+}
+
+/// Serializes `value` as one line. Escapes `##[`, which GitHub's runner would interpret as a command.
+pub(crate) fn line(value: &impl Serialize) -> String {
+    let mut buffer = vec![0; ROOM];
+    loop {
+        match serde_json_core::to_slice(value, &mut buffer) {
+            Ok(length) => return String::from_utf8_lossy(&buffer[..length]).replace("##[", "##\\u005b") + "\n",
+            Err(Error::BufferFull) => buffer.resize(buffer.len() * 2, 0),
+            Err(error) => unreachable!("texts, numbers and lists can be written as JSON: {error}"),
         }
     }
 }
