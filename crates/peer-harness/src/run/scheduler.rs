@@ -359,7 +359,8 @@ impl Scheduler<'_> {
                     .flatten()
                 {
                     Some(CampaignOutcome::Campaign(verdict)) => {
-                        (of_campaign = Some(verdict), AttemptOutcome::default()).1
+                        of_campaign = Some(verdict);
+                        AttemptOutcome::default()
                     }
                     Some(CampaignOutcome::Ordinary(outcome)) => *outcome,
                     None => nemesis::attempt(&attempting, overall_round),

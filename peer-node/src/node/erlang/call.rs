@@ -25,7 +25,7 @@ use crate::term::reader::Reader;
 const MARGIN: usize = 64;
 
 /// The encoded result of a function, or its exception.
-pub(in crate::node) type Outcome = Result<Vec<u8>, Raised>;
+pub(in crate::node) type ResultOrException = Result<Vec<u8>, Raised>;
 
 /// Runs a function for the origin, and queues its reply. Returns false if the reply must be sent at once.
 pub(in crate::node) fn run(
@@ -110,7 +110,7 @@ pub(super) fn call(
     node: Option<&'static NodeRuntime>,
     function: &Function<'_>,
     arguments: &[u8],
-    done: impl FnOnce(Outcome) + Send + 'static,
+    done: impl FnOnce(ResultOrException) + Send + 'static,
 ) {
     match applied(function, arguments) {
         Some(Ok((module, name, arguments))) => {
