@@ -40,7 +40,7 @@ impl Settings {
             campaign: read(None, "PEER_CAMPAIGN", setting::duration, "how long a test with a nemesis runs", problems)
                 .filter(|limit| *limit != Duration::MAX),
         };
-        problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err());
+        problems.extend(setting::variable("PEER_HOST_TIMEOUT", setting::duration).err().map(|it| it.to_string()));
         problems.extend(placement::problem().map(|problem| format!("{}: {problem}", placement::PLACEMENT)));
         if problems.is_empty() { Ok(settings) } else { Err(std::mem::take(problems)) }
     }
@@ -50,12 +50,12 @@ impl Settings {
 fn read<N>(
     set: Option<N>,
     name: &str,
-    parse: fn(&str) -> Result<N, String>,
+    parse: fn(&str) -> Result<N, setting::Expected>,
     what: &str,
     problems: &mut Vec<String>,
 ) -> Option<N> {
     let parse = |text: &str| parse(text).map_err(|valid| format!("{valid} ({what})"));
-    set.or_else(|| setting::variable(name, parse).map_err(|problem| problems.push(problem)).ok()?)
+    set.or_else(|| setting::variable(name, parse).map_err(|problem| problems.push(problem.to_string())).ok()?)
 }
 
 /// Whether to show output live: `RUST_TEST_NOCAPTURE` or `PEER_DEBUG` is set.

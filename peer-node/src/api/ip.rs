@@ -11,11 +11,11 @@ pub const VARIABLE: &str = "PEER_IP";
 
 pub const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-pub fn parse(text: &str) -> Result<IpAddr, String> {
-    text.trim().parse().map_err(|_| "an IP address such as 10.0.0.7".to_owned())
+pub fn parse(text: &str) -> Result<IpAddr, setting::Expected> {
+    text.trim().parse().map_err(|_| setting::Expected::IpAddress)
 }
 
-pub fn of_variable() -> Result<Option<IpAddr>, String> {
+pub fn of_variable() -> Result<Option<IpAddr>, setting::InvalidVariable> {
     setting::variable(VARIABLE, parse)
 }
 

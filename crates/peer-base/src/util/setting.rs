@@ -3,13 +3,55 @@
 //! Letter case and surrounding white space are ignored, and an empty variable counts as unset. A parser's error
 //! describes the valid values, and [`variable`] adds the variable's name.
 
-use std::fmt::Display;
+use std::fmt::{self, Display};
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
 use crate::util::variables::{self, KNOWN};
+
+/// The values that a parser accepts. The text completes "set it to".
+#[derive(Debug, PartialEq, Eq)]
+pub enum Expected {
+    Switch,
+    Number { least: String, most: String },
+    Factor,
+    OneOf(Vec<&'static str>),
+    Time,
+    IpAddress,
+}
+
+impl Display for Expected {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Switch => f.write_str("1, true, yes or on, or to 0, false, no or off"),
+            Self::Number { least, most } => write!(f, "a whole number from {least} to {most}"),
+            Self::Factor => f.write_str("a number above 0, such as 4 or 1.5"),
+            Self::OneOf(names) => f.write_str(&names.join("|")),
+            Self::Time => f.write_str("a time such as 90s, 1m30s or off"),
+            Self::IpAddress => f.write_str("an IP address such as 10.0.0.7"),
+        }
+    }
+}
+
+impl std::error::Error for Expected {}
+
+/// A variable whose value its parser has refused.
+#[derive(Clone, Debug)]
+pub struct InvalidVariable {
+    name: String,
+    value: String,
+    expected: String,
+}
+
+impl Display for InvalidVariable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} is `{}`; set it to {}, or unset it", self.name, self.value, self.expected)
+    }
+}
+
+impl std::error::Error for InvalidVariable {}
 
 /// The trimmed value of a variable, unless it is unset or empty.
 pub fn text(name: &str) -> Option<String> {
@@ -27,13 +69,13 @@ pub fn file(name: &str, default: &str) -> Option<PathBuf> {
 }
 
 /// Returns the seed that `PEER_SEED` sets, which then counts as used.
-pub fn seed() -> Result<Option<u64>, String> {
+pub fn seed() -> Result<Option<u64>, InvalidVariable> {
     variables::mark_used("PEER_SEED");
     variable("PEER_SEED", |text| number(text, 0..=u64::MAX))
 }
 
 /// Multiplies a time limit by `PEER_TIMETRAP_FACTOR`.
-pub fn scaled(limit: Duration) -> Result<Duration, String> {
+pub fn scaled(limit: Duration) -> Result<Duration, InvalidVariable> {
     let factor = variable("PEER_TIMETRAP_FACTOR", factor)?.unwrap_or(1.0);
     Ok(Duration::try_from_secs_f64(limit.as_secs_f64() * factor).unwrap_or(Duration::MAX))
 }
@@ -43,10 +85,13 @@ pub fn extended(limit: Duration) -> Duration {
     scaled(limit).unwrap_or(limit).max(limit)
 }
 
-/// Parses a variable. The error is a sentence that names the variable.
-pub fn variable<T>(name: &str, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, String> {
-    let Some(text) = text(name) else { return Ok(None) };
-    parse(&text).map(Some).map_err(|valid| format!("{name} is `{text}`; set it to {valid}, or unset it"))
+/// Parses a variable. The error of `parse` describes the valid values.
+pub fn variable<T, E: Display>(
+    name: &str,
+    parse: impl FnOnce(&str) -> Result<T, E>,
+) -> Result<Option<T>, InvalidVariable> {
+    let Some(value) = text(name) else { return Ok(None) };
+    parse(&value).map(Some).map_err(|valid| InvalidVariable { name: name.into(), value, expected: valid.to_string() })
 }
 
 /// Whether a variable is set to any value that does not mean "off". [`invalid_switches`] reports misspelled values of
@@ -61,35 +106,38 @@ pub fn is_off(text: &str) -> bool {
 
 /// Returns an error message for each switch whose value means neither on nor off.
 pub fn invalid_switches() -> impl Iterator<Item = String> {
-    KNOWN.iter().filter(|known| known.is_switch).filter_map(|known| variable(known.name, switch).err())
+    KNOWN
+        .iter()
+        .filter(|known| known.is_switch)
+        .filter_map(|known| Some(variable(known.name, switch).err()?.to_string()))
 }
 
-pub fn switch(text: &str) -> Result<bool, String> {
+pub fn switch(text: &str) -> Result<bool, Expected> {
     match &*text.trim().to_lowercase() {
         "1" | "true" | "yes" | "on" => Ok(true),
         "0" | "false" | "no" | "off" => Ok(false),
-        _ => Err("1, true, yes or on, or to 0, false, no or off".to_owned()),
+        _ => Err(Expected::Switch),
     }
 }
 
-pub fn number<N: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<N>) -> Result<N, String> {
+pub fn number<N: FromStr + PartialOrd + Display>(text: &str, range: RangeInclusive<N>) -> Result<N, Expected> {
     let number = text.trim().parse().ok().filter(|number| range.contains(number));
-    number.ok_or_else(|| format!("a whole number from {} to {}", range.start(), range.end()))
+    number.ok_or_else(|| Expected::Number { least: range.start().to_string(), most: range.end().to_string() })
 }
 
-pub fn factor(text: &str) -> Result<f64, String> {
+pub fn factor(text: &str) -> Result<f64, Expected> {
     let factor = text.trim().parse().ok().filter(|factor: &f64| factor.is_finite() && *factor > 0.0);
-    factor.ok_or_else(|| "a number above 0, such as 4 or 1.5".to_owned())
+    factor.ok_or(Expected::Factor)
 }
 
-pub fn one_of<T: Copy>(text: &str, choices: &[(&str, T)]) -> Result<T, String> {
+pub fn one_of<T: Copy>(text: &str, choices: &[(&'static str, T)]) -> Result<T, Expected> {
     let chosen = choices.iter().find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-    chosen.map(|(_, value)| *value).ok_or_else(|| choices.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("|"))
+    chosen.map(|(_, value)| *value).ok_or_else(|| Expected::OneOf(choices.iter().map(|(name, _)| *name).collect()))
 }
 
 /// Parses a time limit. A plain number means seconds, and `off` means `Duration::MAX`. The macros accept the same
 /// values.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, Expected> {
     if is_off(text) {
         return Ok(Duration::MAX);
     }
@@ -98,7 +146,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         // Convert to lower case first, since humantime reads an upper-case `M` as months.
         Err(_) => time_with_units(&text.to_lowercase()),
     };
-    duration.filter(|duration| !duration.is_zero()).ok_or_else(|| "a time such as 90s, 1m30s or off".to_owned())
+    duration.filter(|duration| !duration.is_zero()).ok_or(Expected::Time)
 }
 
 /// Parses a time such as `1m 30s`. It adds the terms itself, because humantime can panic if their sum overflows.
@@ -131,6 +179,6 @@ mod tests {
         {
             assert!(switch(text).is_err() && factor(text).is_err() && duration(text).is_err(), "{text}");
         }
-        assert_eq!(number("9", 1..=8), Err("a whole number from 1 to 8".to_owned()));
+        assert_eq!(number("9", 1..=8).unwrap_err().to_string(), "a whole number from 1 to 8");
     }
 }

@@ -84,7 +84,9 @@ impl CommandLine {
         let raw = |flag| matches.get_raw(flag).and_then(Iterator::last);
         read.reports = ReportSettings {
             format: match raw("format") {
-                Some(format) => setting::one_of(&format.to_string_lossy(), FORMATS)?,
+                Some(format) => {
+                    setting::one_of(&format.to_string_lossy(), FORMATS).map_err(|error| error.to_string())?
+                }
                 None if read.libtest.quiet => Format::Terse,
                 None => Format::Pretty,
             },
@@ -178,11 +180,11 @@ fn number(range: RangeInclusive<u32>) -> impl TypedValueParser<Value = u32> {
     move |text: &str| setting::number(text, range.clone())
 }
 
-fn seed(text: &str) -> Result<u64, String> {
+fn seed(text: &str) -> Result<u64, setting::Expected> {
     setting::number(text, 0..=u64::MAX)
 }
 
-fn one_of<T: Copy + Send + Sync>(choices: &'static [(&str, T)]) -> impl TypedValueParser<Value = T> {
+fn one_of<T: Copy + Send + Sync>(choices: &'static [(&'static str, T)]) -> impl TypedValueParser<Value = T> {
     move |text: &str| setting::one_of(text, choices)
 }
 
