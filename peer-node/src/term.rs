@@ -2,17 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-const MISSING: &str = "Erlang terms need the feature `erlang`";
+#[derive(Debug, thiserror::Error)]
+#[error("Erlang terms need the feature `erlang`")]
+pub struct InvalidTerm;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Term {}
 
-pub fn append<T: ?Sized>(_: &T, _: &mut Vec<u8>) -> Result<(), String> {
-    Err(MISSING.to_owned())
+pub fn append<T: ?Sized>(_: &T, _: &mut Vec<u8>) -> Result<(), InvalidTerm> {
+    Err(InvalidTerm)
 }
 
 pub(crate) use append as append_owned;
 
-pub fn decode<T>(_: &[u8]) -> Result<T, String> {
-    Err(MISSING.to_owned())
+pub fn decode<T>(_: &[u8]) -> Result<T, InvalidTerm> {
+    Err(InvalidTerm)
 }

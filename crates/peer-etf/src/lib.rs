@@ -56,7 +56,7 @@ impl Term {
     pub fn get<T: DeserializeOwned>(&self) -> Result<T, InvalidTerm> {
         let mut bytes = Vec::new();
         self.append(&mut bytes);
-        read(&bytes)
+        decode(&bytes)
     }
 
     /// Decodes a term from the bytes that Erlang's `term_to_binary` returns.
@@ -140,16 +140,13 @@ fn plain(bytes: &[u8]) -> Result<Cow<'_, [u8]>, InvalidTerm> {
 }
 
 /// Appends a serde value as a term without the version byte. On error, `out` is unchanged.
-pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
     let before = out.len();
-    ser::Serializer::new(out).add_checked(value).map_err(|error| {
-        out.truncate(before);
-        error.to_string()
-    })
+    ser::Serializer::new(out).add_checked(value).inspect_err(|_| out.truncate(before))
 }
 
 /// Like [`append`], but also encodes an empty `Vec<u8>` as a binary instead of an empty list.
-pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), String> {
+pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
     match (value as &dyn Any).downcast_ref::<Vec<u8>>() {
         Some(bytes) => {
             writer::binary(out, bytes);
@@ -160,7 +157,7 @@ pub fn append_owned<T: Serialize + 'static>(value: &T, out: &mut Vec<u8>) -> Res
 }
 
 /// Appends the arguments of a function as an Erlang list. `arguments` must be a tuple, a list, or `()`.
-pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>) -> Result<(), String> {
+pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>) -> Result<(), InvalidTerm> {
     let mut term = Vec::new();
     append(arguments, &mut term)?;
     let mut reader = Reader::new(&term);
@@ -172,7 +169,7 @@ pub fn append_arguments<T: Serialize + ?Sized>(arguments: &T, out: &mut Vec<u8>)
         }
         Ok(Token::List(_) | Token::Nil) => out.extend_from_slice(&term),
         Ok(Token::Atom(atom)) if atom == "ok" => writer::nil(out),
-        _ => return Err("the arguments are not a tuple: write a single argument as `(value,)`".to_owned()),
+        _ => return Err(InvalidTerm::new("the arguments are not a tuple: write a single argument as `(value,)`")),
     }
     buffers::recycle(term);
     Ok(())
@@ -193,10 +190,6 @@ pub fn module(name: &str) -> Cow<'_, str> {
 }
 
 /// Decodes a serde value from a term without the version byte.
-pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
-    read(bytes).map_err(|error| error.to_string())
-}
-
-fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidTerm> {
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, InvalidTerm> {
     T::deserialize(&mut de::Deserializer::new(Reader::whole(bytes, DEPTH_OF_VALUES)?))
 }

@@ -19,7 +19,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::Notify;
 
-use crate::api::codec::Encoding;
+use crate::api::codec::{CodecError, Encoding};
 use crate::diag::error::{Error, ErrorKind};
 
 mod address;
@@ -46,12 +46,35 @@ pub struct Message {
 
 impl Message {
     /// Encodes `message` for the target `to`. The error says why the message cannot be encoded.
-    pub fn new<M: Serialize + ?Sized>(to: Target, encoding: Encoding, message: &M) -> Result<Self, String> {
+    pub fn new<M: Serialize + ?Sized>(to: Target, encoding: Encoding, message: &M) -> Result<Self, CodecError> {
         let mut payload = Vec::new();
         encoding.append(message, &mut payload)?;
         let type_name = owned_name(std::any::type_name::<M>());
         Ok(Self { to, type_name, encoding, payload })
     }
+}
+
+/// Why a message was dropped, or may never be received. The console shows the text as a note.
+#[derive(Debug, thiserror::Error)]
+pub enum DeliveryProblem {
+    #[error("dropped a message without an address")]
+    NoAddress,
+    #[error("dropped a message for mailbox `{0}`: unknown address")]
+    UnknownAddress(String),
+    #[error(
+        "dropped a message for mailbox `{0}`: its scope has ended (the test or group that owned the mailbox is over)"
+    )]
+    ScopeEnded(String),
+    #[error("dropped a message for mailbox `{name}`: {why}")]
+    Closed { name: String, why: String },
+    #[error("mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message replaces the oldest")]
+    Full { name: String, waits: usize },
+    #[error("a message waits in mailbox `{0}`, which is not open yet")]
+    NotOpen(String),
+    #[error(transparent)]
+    Codec(CodecError),
+    #[error(transparent)]
+    Peer(Error),
 }
 
 /// Maps the name of a sent type to the name of the type that the receiver gets. References, strings and slices arrive
@@ -166,7 +189,7 @@ impl Mailboxes {
 
     /// Puts `message` into its mailbox. Returns `Err` with a note for the console if a message was dropped, or if the
     /// mailbox is not open yet.
-    pub(crate) fn put(&self, message: Message) -> Result<(), String> {
+    pub(crate) fn put(&self, message: Message) -> Result<(), DeliveryProblem> {
         let name = message.to.name().to_owned();
         // The nodes that run the same test body (the ranks) may send to each other before all of them have opened their
         // mailboxes. So an early message to a mailbox of the root scope causes no console note.
@@ -174,7 +197,7 @@ impl Mailboxes {
         let queue = self.queue(&name);
         let mut waiting = queue.waiting.lock();
         if let Some(why) = &waiting.closed {
-            return Err(format!("dropped a message for mailbox `{name}`: {why}"));
+            return Err(DeliveryProblem::Closed { name, why: why.clone() });
         }
         waiting.bytes += message.payload.len();
         let before = waiting.dropped;
@@ -191,12 +214,9 @@ impl Mailboxes {
         drop(waiting);
         queue.arrived.notify_one();
         if first_dropped {
-            Err(format!(
-                "mailbox `{name}` is full: {waits} messages wait in it; from now on, each new message \
-                replaces the oldest"
-            ))
+            Err(DeliveryProblem::Full { name, waits })
         } else if first_unclaimed {
-            Err(format!("a message waits in mailbox `{name}`, which is not open yet"))
+            Err(DeliveryProblem::NotOpen(name))
         } else {
             Ok(())
         }
@@ -284,7 +304,7 @@ impl<T: DeserializeOwned> Mailbox<T> {
                 if message.encoding == Encoding::Postcard && message.type_name != wanted {
                     return Err(mismatch("it was sent as another type"));
                 }
-                message.encoding.decode(&message.payload).map_err(|problem| mismatch(&problem))
+                message.encoding.decode(&message.payload).map_err(|problem| mismatch(&problem.to_string()))
             }
         }
     }

@@ -140,6 +140,6 @@ pub(super) fn arguments<T: Serialize + ?Sized>(function: [&str; 2], arguments: &
     if let Some(problem) = function.into_iter().find_map(term::too_long) {
         return Err(failed(ErrorKind::BadArg, problem));
     }
-    term::append_arguments(arguments, &mut list).map_err(|problem| failed(ErrorKind::Codec, problem))?;
+    term::append_arguments(arguments, &mut list).map_err(|problem| failed(ErrorKind::Codec, problem.to_string()))?;
     Ok(list)
 }

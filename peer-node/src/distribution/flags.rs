@@ -14,6 +14,17 @@ pub struct Flag {
     pub values: Vec<String>,
 }
 
+/// Why the flags in a variable or an argument file cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub enum FlagsError {
+    #[error("`{0}` has an unterminated quote")]
+    OpenQuote(String),
+    #[error("`-args_file {0}` includes itself")]
+    Cycle(String),
+    #[error("cannot read `-args_file {0}`: {1}")]
+    Unreadable(String, std::io::Error),
+}
+
 pub(crate) fn is_flag(word: &str) -> bool {
     word.starts_with(['-', '+'])
 }
@@ -31,24 +42,24 @@ pub fn group(words: impl IntoIterator<Item = String>) -> Vec<Flag> {
 
 /// Parses the flags in the text of an environment variable or argument file. `source` names the variable or file in
 /// errors.
-pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, String> {
-    shlex::split(text).map(group).ok_or_else(|| format!("`{source}` has an unterminated quote"))
+pub fn parse(text: &str, source: &str) -> Result<Vec<Flag>, FlagsError> {
+    shlex::split(text).map(group).ok_or_else(|| FlagsError::OpenQuote(source.to_owned()))
 }
 
 /// Replaces each `-args_file` by the flags in its file.
-pub fn expand(flags: Vec<Flag>) -> Result<Vec<Flag>, String> {
+pub fn expand(flags: Vec<Flag>) -> Result<Vec<Flag>, FlagsError> {
     expand_within(flags, DEPTH)
 }
 
-fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, String> {
+fn expand_within(flags: Vec<Flag>, depth: usize) -> Result<Vec<Flag>, FlagsError> {
     let mut all = Vec::new();
     for flag in flags {
         let Some(path) = flag.values.first().filter(|_| flag.name == "-args_file") else {
             all.push(flag);
             continue;
         };
-        let depth = depth.checked_sub(1).ok_or_else(|| format!("`-args_file {path}` includes itself"))?;
-        let text = std::fs::read(path).map_err(|error| format!("cannot read `-args_file {path}`: {error}"))?;
+        let depth = depth.checked_sub(1).ok_or_else(|| FlagsError::Cycle(path.clone()))?;
+        let text = std::fs::read(path).map_err(|error| FlagsError::Unreadable(path.clone(), error))?;
         all.extend(expand_within(parse(&String::from_utf8_lossy(&text), path)?, depth)?);
     }
     Ok(all)

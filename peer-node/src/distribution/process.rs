@@ -336,6 +336,7 @@ impl Drop for Process {
 /// Encodes a serde value as an Erlang term.
 pub(super) fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Error> {
     let mut bytes = Vec::new();
-    term::append(value, &mut bytes).map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem))?;
+    term::append(value, &mut bytes)
+        .map_err(|problem| Error::new(ErrorKind::Codec, "encoding a term", problem.to_string()))?;
     Ok(bytes)
 }

@@ -130,7 +130,7 @@ pub fn prepare(args: &[OsString], start: &Start) -> Option<Prepared> {
     for at in found.consumed.iter().rev() {
         start.hide(*at);
     }
-    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|problem| boot::fail(&problem));
+    let settings = Settings::read(found.flags.clone()).unwrap_or_else(|problem| boot::fail(&problem.to_string()));
     for values in settings.all("-env") {
         if let [name, value, ..] = values {
             os::set_variable(start, name.as_ref(), value.as_ref());
@@ -149,7 +149,7 @@ fn is_child_of_erlang() -> bool {
         }
         parent = processes::Seen::read(pid).map(|seen| seen.parent);
     }
-    setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem)) == Some(true)
+    setting::variable(PARENT, setting::switch).unwrap_or_else(|problem| boot::fail(&problem.to_string())) == Some(true)
 }
 
 fn try_prepare(arguments: CommandLine, settings: Settings) -> io::Result<Prepared> {

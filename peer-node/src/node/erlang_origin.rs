@@ -80,7 +80,7 @@ impl ErlangOrigin {
     /// distribution as its transport, `lost` is called when that connection is lost.
     pub(super) fn join(&self, lost: fn() -> !) -> io::Result<()> {
         let Some(Joins { name, control }) = self.joins.lock().take() else { return Ok(()) };
-        let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why))?;
+        let node = cluster::join(&name, &self.settings).map_err(|why| self.failed(&why.to_string()))?;
         if let Some((origin, socket)) = control {
             cluster::carry(Arc::clone(&node), origin, socket, lost);
         }

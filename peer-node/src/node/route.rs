@@ -8,8 +8,8 @@ use peer_base::util::mutex::Mutex;
 use serde::Serialize;
 
 use super::{extension, runtime};
-use crate::api::codec::Encoding;
-use crate::api::mailbox::{Address, Mailbox, Mailboxes, Message, ROOT, Target, home};
+use crate::api::codec::{CodecError, Encoding};
+use crate::api::mailbox::{Address, DeliveryProblem, Mailbox, Mailboxes, Message, ROOT, Target, home};
 
 /// The mailbox tables of all live scopes in this process.
 static MAILBOXES: Mutex<Vec<Weak<Mailboxes>>> = Mutex::new(Vec::new());
@@ -28,8 +28,8 @@ pub fn mailboxes() -> Arc<Mailboxes> {
     new
 }
 
-/// Delivers a message that was sent to the scope that owns `mailboxes`. The error says why the message was dropped.
-pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), String> {
+/// Delivers a message that was sent to the scope that owns `mailboxes`.
+pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), DeliveryProblem> {
     match &message.to {
         Target::Name(_) => mailboxes.put(message),
         // This runs on the I/O thread, which must not wait.
@@ -37,11 +37,10 @@ pub fn deliver(mailboxes: &Mailboxes, message: Message) -> Result<(), String> {
     }
 }
 
-/// Sends a message to an address. This function may block only if `patient` is true. The error says why the message was
-/// dropped.
-fn send(message: Message, patient: bool) -> Result<(), String> {
+/// Sends a message to an address. This function may block only if `patient` is true.
+fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
     let Target::Address { home: its_home, table, name } = &message.to else {
-        return Err("dropped a message without an address".to_owned());
+        return Err(DeliveryProblem::NoAddress);
     };
     if *its_home == home() {
         if *table == ROOT {
@@ -50,25 +49,22 @@ fn send(message: Message, patient: bool) -> Result<(), String> {
         let found = MAILBOXES.lock().iter().filter_map(Weak::upgrade).find(|mailboxes| mailboxes.id() == *table);
         return match found {
             Some(mailboxes) => mailboxes.put(message),
-            None => Err(format!(
-                "dropped a message for mailbox `{name}`: its scope has ended (the test or group that owned the \
-                 mailbox is over)"
-            )),
+            None => Err(DeliveryProblem::ScopeEnded(name.clone())),
         };
     }
     match extension::get().send_to_peer(*its_home, &message) {
-        Some(sent) => sent.map_err(|error| error.to_string()),
+        Some(sent) => sent.map_err(DeliveryProblem::Peer),
         None => {
-            let unknown = || format!("dropped a message for mailbox `{name}`: unknown address");
+            let unknown = || DeliveryProblem::UnknownAddress(name.clone());
             runtime::get().map(|node| node.post(&message, patient)).ok_or_else(unknown)
         }
     }
 }
 
-/// If `sent` is an error, prints it on the console. The error says why a message was dropped.
-pub(super) fn note_if_dropped(sent: Result<(), String>) {
+/// If `sent` is an error, prints it on the console.
+pub(super) fn note_if_dropped(sent: Result<(), DeliveryProblem>) {
     if let Err(why) = sent {
-        extension::get().note(&why);
+        extension::get().note(&why.to_string());
     }
 }
 
@@ -92,8 +88,8 @@ pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     send_encoded(Message::new(to, Encoding::Postcard, message));
 }
 
-fn send_encoded(message: Result<Message, String>) {
-    note_if_dropped(message.and_then(|message| send(message, true)));
+fn send_encoded(message: Result<Message, CodecError>) {
+    note_if_dropped(message.map_err(DeliveryProblem::Codec).and_then(|message| send(message, true)));
 }
 
 impl<T: Serialize> Address<T> {

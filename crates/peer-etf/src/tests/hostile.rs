@@ -11,8 +11,8 @@ fn problem(bytes: &[u8]) -> String {
         && rest.first() != Some(&tag::COMPRESSED)
     {
         let same = error.replace(&DEPTH.to_string(), &DEPTH_OF_VALUES.to_string());
-        assert_eq!(super::super::decode::<Vec<String>>(rest).unwrap_err(), same);
-        assert_eq!(super::super::decode::<IgnoredAny>(rest).unwrap_err(), same);
+        assert_eq!(super::super::decode::<Vec<String>>(rest).unwrap_err().to_string(), same);
+        assert_eq!(super::super::decode::<IgnoredAny>(rest).unwrap_err().to_string(), same);
     }
     error
 }

@@ -5,7 +5,7 @@ use std::any::{Any, TypeId};
 use std::fmt;
 use std::sync::Arc;
 
-use peer_node::api::codec;
+use peer_node::api::codec::{self, CodecError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -56,8 +56,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Shareable for T {}
 /// Converts a shared fixture to bytes and back.
 #[derive(Clone, Copy, Debug)]
 pub struct Codec {
-    pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, String>,
-    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, String>,
+    pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, CodecError>,
+    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, CodecError>,
 }
 
 impl Codec {

@@ -9,7 +9,7 @@ use peer_base::util::threads;
 use super::exception::{self, Raised, refused};
 use crate::distribution;
 use crate::node::erlang_origin::cluster;
-use crate::node::erlang_origin::settings::full_name;
+use crate::node::erlang_origin::settings::{JoinError, full_name};
 use crate::node::halt;
 use crate::node::runtime::NodeRuntime;
 use crate::protocol::wire::message::{Function, Refusal};
@@ -78,7 +78,7 @@ pub(super) fn built_in(
             Some(Term::Atom(name)) => {
                 match become_distributed(node, name.as_str(), options.contains(&atom("longnames"))) {
                     Ok(pid) => pair(atom("ok"), pid),
-                    Err(why) => pair(atom("error"), string(&why)),
+                    Err(why) => pair(atom("error"), string(&why.to_string())),
                 }
             }
             _ => return Some(badarg()),
@@ -139,15 +139,14 @@ fn cluster(node: &NodeRuntime) -> Option<&Arc<distribution::Node>> {
 }
 
 /// Makes a running node join a cluster.
-fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, String> {
-    let already = || "the node is already distributed".to_owned();
+fn become_distributed(node: &'static NodeRuntime, name: &str, is_long: bool) -> Result<Term, JoinError> {
     let Some(erlang) = node.erlang.as_ref().filter(|erlang| erlang.cluster.get().is_none()) else {
-        return Err(already());
+        return Err(JoinError::AlreadyJoined);
     };
     let joined = cluster::join(&full_name(name, is_long, None)?, &erlang.settings)?;
     let pid = Term::Pid(joined.process().pid().clone());
     // A concurrent call may have joined under another name in the meantime.
-    erlang.cluster.set(joined).map_err(|_| already())?;
+    erlang.cluster.set(joined).map_err(|_| JoinError::AlreadyJoined)?;
     Ok(pid)
 }
 

@@ -8,7 +8,7 @@ use peer_base::util::io_thread;
 use peer_base::util::threads;
 use peer_base::util::timeouts::{CALL, Deadline};
 
-use super::settings::Settings;
+use super::settings::{JoinError, Settings};
 use crate::diag::error::Error;
 use crate::distribution::{self, Event, Item, Member, Process, encoded};
 use crate::protocol::erlang::packets::Packets;
@@ -16,8 +16,8 @@ use crate::term::reader::Reader;
 use crate::term::{Pid, Term};
 
 /// Joins the cluster of the origin.
-pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distribution::Node>, String> {
-    threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(|error| error.to_string())
+pub(in crate::node) fn join(name: &str, settings: &Settings) -> Result<Arc<distribution::Node>, JoinError> {
+    threads::block_on(settings.options(name)?.start()).map(Arc::new).map_err(JoinError::Start)
 }
 
 /// Relays the control connection between this node and the Erlang process `origin`. Calls `lost` when either side ends.

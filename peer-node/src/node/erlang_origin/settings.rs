@@ -14,10 +14,32 @@ use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
 
-use crate::distribution::flags::{self, Flag};
+use crate::diag::error::Error;
+use crate::distribution::flags::{self, Flag, FlagsError};
 use crate::distribution::{self, EPMD_PORT, NodeOptions};
 
 const COOKIE_FILE: &str = ".erlang.cookie";
+
+/// Why this node cannot join a cluster.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::node) enum JoinError {
+    #[error("`{flag} {value}` has an invalid value")]
+    InvalidValue { flag: String, value: String },
+    #[error("a Rust node does not support `{flag} {other}`, only `{only}`")]
+    Unsupported { flag: &'static str, other: String, only: &'static str },
+    #[error("cannot register the name `{0}`, because `-no_epmd` is set")]
+    NoEpmd(String),
+    #[error("a Rust node cannot have the dynamic name `undefined`")]
+    DynamicName,
+    #[error("a long node name needs a domain, and this machine has none: set the option `host`")]
+    NoDomain,
+    #[error("cannot read `{0}`: {1}")]
+    Cookie(PathBuf, io::Error),
+    #[error("the node is already distributed")]
+    AlreadyJoined,
+    #[error(transparent)]
+    Start(Error),
+}
 
 pub(in crate::node) struct Settings {
     /// The flags from all sources, in the order in which `erl` reads them.
@@ -28,7 +50,7 @@ pub(in crate::node) struct Settings {
 
 impl Settings {
     /// Combines the command line flags with the flags from environment variables and argument files.
-    pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, String> {
+    pub(in crate::node) fn read(given: Vec<Flag>) -> Result<Self, FlagsError> {
         let variable = |name| flags::parse(&std::env::var(name).unwrap_or_default(), name);
         let [before, after, last] = flags::VARIABLES.map(variable);
         Ok(Self { flags: flags::expand([before?, given.clone(), after?, last?].concat())?, given })
@@ -45,17 +67,18 @@ impl Settings {
 
     /// Returns the value of a flag or a kernel parameter. If it occurs several times, the first value wins, as in
     /// `erl`. The exception is `net_ticktime`: it has a default in `erl`, so its last value wins.
-    fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, String> {
+    fn value<T: FromStr>(&self, name: &str) -> Result<Option<T>, JoinError> {
         let parameters = self.all("-kernel").flat_map(|values| values.as_chunks().0);
         let parameters = parameters.filter(|[key, _]| key == name).map(|[_, value]| value);
         let mut values = self.all(name).filter_map(<[_]>::first).chain(parameters);
         let value = if name == "net_ticktime" { values.last() } else { values.next() };
-        value.map(|value| value.parse().map_err(|_| format!("`{name} {value}` has an invalid value"))).transpose()
+        let invalid = |value: &str| JoinError::InvalidValue { flag: name.to_owned(), value: value.to_owned() };
+        value.map(|value| value.parse().map_err(|_| invalid(value))).transpose()
     }
 
     /// Returns the full name of the node, or `None` if the node starts without distribution. `origin` is the name of
     /// the origin, if it is known.
-    pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, String> {
+    pub(in crate::node) fn name(&self, origin: Option<&str>) -> Result<Option<String>, JoinError> {
         let flag = self.given.iter().chain(&self.flags).find(|flag| matches!(&*flag.name, "-sname" | "-name"));
         match flag {
             Some(Flag { name: flag, values }) if self.value("start_distribution")? != Some(false) => {
@@ -66,14 +89,14 @@ impl Settings {
     }
 
     /// The options with which the node joins its cluster.
-    pub(in crate::node) fn options(&self, name: &str) -> Result<NodeOptions, String> {
+    pub(in crate::node) fn options(&self, name: &str) -> Result<NodeOptions, JoinError> {
         for (flag, only) in [("-proto_dist", "inet_tcp"), ("-epmd_module", "erl_epmd"), ("epmd_module", "erl_epmd")] {
             if let Some(other) = self.value::<String>(flag)?.filter(|value| value != only) {
-                return Err(format!("a Rust node does not support `{flag} {other}`, only `{only}`"));
+                return Err(JoinError::Unsupported { flag, other, only });
             }
         }
         if self.has("-no_epmd") {
-            return Err(format!("cannot register the name `{name}`, because `-no_epmd` is set"));
+            return Err(JoinError::NoEpmd(name.to_owned()));
         }
         let epmd_port = std::env::var("ERL_EPMD_PORT").ok().and_then(|port| port.parse().ok()).unwrap_or(EPMD_PORT);
         let mut options = distribution::node().name(name).epmd_port(epmd_port).cookie(self.cookie()?);
@@ -95,7 +118,7 @@ impl Settings {
         Ok(options)
     }
 
-    fn cookie(&self) -> Result<String, String> {
+    fn cookie(&self) -> Result<String, JoinError> {
         let is_cookie = |flag: &&Flag| flag.name == "-setcookie" && flag.values.len() == 1;
         match self.flags.iter().chain(&self.given).rfind(is_cookie) {
             Some(flag) => Ok(flag.values[0].clone()),
@@ -121,12 +144,11 @@ impl FromStr for Interface {
 }
 
 /// Returns `name@host`. If `name` has no host part, this machine's host name is used.
-pub(in crate::node) fn full_name(name: &str, is_long: bool, origin: Option<&str>) -> Result<String, String> {
+pub(in crate::node) fn full_name(name: &str, is_long: bool, origin: Option<&str>) -> Result<String, JoinError> {
     let (name, host) = name.split_once('@').unwrap_or((name, ""));
     let host = match host {
-        _ if name == "undefined" => return Err("a Rust node cannot have the dynamic name `undefined`".to_owned()),
-        "" if is_long => qualified_host(origin)
-            .ok_or("a long node name needs a domain, and this machine has none: set the option `host`")?,
+        _ if name == "undefined" => return Err(JoinError::DynamicName),
+        "" if is_long => qualified_host(origin).ok_or(JoinError::NoDomain)?,
         "" => name::short_host(),
         host => host.to_owned(),
     };
@@ -156,7 +178,7 @@ fn qualified_host(origin: Option<&str>) -> Option<String> {
 }
 
 /// Reads the user's default Erlang cookie from `.erlang.cookie`. Creates the file if it does not exist yet.
-fn cookie_of_user() -> Result<String, String> {
+fn cookie_of_user() -> Result<String, JoinError> {
     let directory = |name| std::env::var_os(name).filter(|path| !path.is_empty()).map(PathBuf::from);
     let config = directory("XDG_CONFIG_HOME").or_else(|| Some(directory("HOME")?.join(".config")));
     let directories = [directory("HOME"), config.map(|config| config.join("erlang"))];
@@ -168,7 +190,7 @@ fn cookie_of_user() -> Result<String, String> {
         let _ = create_whole(file, &random);
     }
     let Some(file) = files.iter().find(|file| file.exists()) else { return Ok(random) };
-    let cookie = fs::read_to_string(file).map_err(|error| format!("cannot read `{}`: {error}", file.display()))?;
+    let cookie = fs::read_to_string(file).map_err(|error| JoinError::Cookie(file.clone(), error))?;
     Ok(cookie.trim().to_owned())
 }
 

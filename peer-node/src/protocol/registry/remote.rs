@@ -7,7 +7,7 @@ use std::pin::Pin;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::codec::{self, Encoding};
+use crate::api::codec::{self, CodecError, Encoding};
 use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
@@ -42,7 +42,7 @@ pub trait RemoteFn<A, M> {
     /// What a call returns: the function's result, or the `T` of a [`peer::Result<T>`](crate::Result).
     type Output: DeserializeOwned + 'static;
     #[doc(hidden)]
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String>;
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError>;
 }
 
 impl<F, A, M> RemoteFn<A, (Sync, M)> for F
@@ -51,7 +51,7 @@ where
     A: Arguments,
 {
     type Output = <F::Output as RemoteResult<M>>::Output;
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError> {
         arguments.write(out)
     }
 }
@@ -62,7 +62,7 @@ where
     A: Arguments,
 {
     type Output = <<F::Output as Future>::Output as RemoteResult<M>>::Output;
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), String> {
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError> {
         arguments.write(out)
     }
 }
@@ -70,9 +70,9 @@ where
 /// A tuple of arguments, in the postcard encoding that is used between identical builds.
 pub trait Arguments: Sized {
     /// Appends the encoded arguments to `out`.
-    fn write(&self, out: &mut Vec<u8>) -> Result<(), String>;
+    fn write(&self, out: &mut Vec<u8>) -> Result<(), CodecError>;
     /// Decodes the arguments from the start of `bytes`, and advances `bytes` past them.
-    fn read(bytes: &mut &[u8]) -> Result<Self, String>;
+    fn read(bytes: &mut &[u8]) -> Result<Self, CodecError>;
 }
 
 /// A function that takes the arguments `A`.
@@ -140,13 +140,13 @@ macro_rules! functions {
         }
         impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments for ($($argument,)*) {
             #[allow(non_snake_case, unused_variables, reason = "one name for type and value; there may be none")]
-            fn write(&self, out: &mut Vec<u8>) -> Result<(), String> {
+            fn write(&self, out: &mut Vec<u8>) -> Result<(), CodecError> {
                 let ($($argument,)*) = self;
                 $(codec::to_postcard($argument, out)?;)*
                 Ok(())
             }
             #[allow(unused_variables, reason = "there may be no arguments")]
-            fn read(bytes: &mut &[u8]) -> Result<Self, String> {
+            fn read(bytes: &mut &[u8]) -> Result<Self, CodecError> {
                 Ok(($(codec::take::<$argument>(bytes)?,)*))
             }
         }
@@ -204,9 +204,9 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
     let arguments = match request.encoding {
         Encoding::Postcard => A::read(&mut bytes).and_then(|arguments| codec::whole(arguments, bytes)),
         Encoding::MessagePack => codec::from_message_pack(bytes),
-        Encoding::Term => term::decode(bytes),
+        Encoding::Term => codec::from_term(bytes),
     };
-    arguments.map_err(|problem| (Refusal::BadArg, problem))
+    arguments.map_err(|problem| (Refusal::BadArg, problem.to_string()))
 }
 
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
@@ -214,7 +214,7 @@ fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R
     let encoded = match encoding {
         Encoding::Postcard => codec::to_postcard(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
-        Encoding::Term => term::append_owned(&result, &mut out),
+        Encoding::Term => term::append_owned(&result, &mut out).map_err(CodecError::Term),
     };
     match encoded {
         Ok(()) => Ok(out),
