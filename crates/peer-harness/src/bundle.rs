@@ -6,6 +6,7 @@
 pub(crate) mod campaign;
 mod contents;
 pub(crate) mod cores;
+mod error;
 mod files;
 pub(crate) mod github;
 pub(crate) mod index;
@@ -13,6 +14,7 @@ mod run;
 pub(crate) mod sources;
 mod write;
 
+pub(crate) use error::WriteError;
 pub(crate) use files::Files;
 pub(crate) use run::{executable, is_wanted, save};
 pub(crate) use write::Bundle;

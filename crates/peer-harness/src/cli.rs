@@ -60,7 +60,7 @@ fn execute() -> Result<Conclusion, (Vec<String>, u8)> {
     let under_nextest = runner::is_nextest();
     let reports = ReportSettings { live, under_nextest, ..arguments.reports.clone() };
     let (sink, events) = events();
-    let reporting = report::start(reports, events).map_err(|problem| (vec![problem], FAILED))?;
+    let reporting = report::start(reports, events).map_err(|problem| (vec![problem.to_string()], FAILED))?;
     // Under nextest, do not print panics as they happen. Nextest passes `--nocapture`, so each panic would appear
     // twice: once immediately, and once in the report of the failed test.
     let take = if under_nextest { scope::take_panic::<false> } else { scope::take_panic::<true> };

@@ -16,16 +16,34 @@ use super::run::{self, Options};
 use super::settings::Settings;
 use super::{plain_test, termination};
 
+/// Why a test did not run.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum NotRun {
+    /// One message for each mistake in the declarations or the environment.
+    #[error("{}", .0.join("\npeer: "))]
+    Invalid(Vec<String>),
+    #[error(
+        "this test is in a group that {what}, which stock libtest does not support.\nEnd the target's root \
+        file with `peer::main!();`, and add these lines to Cargo.toml:\n\n[[test]]\nname = \"{target}\"\n\
+        harness = false\n\nMove plain `#[test]` functions to another file: this target will not run them.\n"
+    )]
+    NeedsMain { what: &'static str, target: String },
+    #[error("cannot start a thread for the test: {0}")]
+    Thread(std::io::Error),
+    #[error("the test did not run, because a node of `{hook}` went down; its report follows at the exit")]
+    NodeDown { hook: String },
+}
+
 /// Runs the only test of `plan` with its hooks. If `lasting` is set, its groups stay open for later tests.
 pub(crate) fn run(
     plan: &Branch,
     lasting: Option<EventSink>,
     reporter: &mut Libtest,
-) -> Result<Option<Deciding>, String> {
+) -> Result<Option<Deciding>, NotRun> {
     // The runner controls the number of threads and the order, so preset these settings instead of reading them from the
     // environment.
     let settings = Settings { threads: Some(1), seed: Some(0), ..Settings::default() };
-    let settings = settings.or_environment().map_err(|problems| problems.join("\npeer: "))?;
+    let settings = settings.or_environment().map_err(NotRun::Invalid)?;
     slots::keep_to(settings.jobs, placement::machines());
     let options = Options {
         slots: u32::MAX,
@@ -53,13 +71,13 @@ pub(crate) fn watch() {
 pub(crate) fn reported(
     run: impl FnOnce(&EventSink) + Send,
     reporter: &mut Libtest,
-) -> Result<Option<Deciding>, String> {
+) -> Result<Option<Deciding>, NotRun> {
     let (sink, events) = events();
     thread::scope(|threads| {
         let mut deciding: Option<Deciding> = None;
         let run = move || run(&sink);
         let scheduler = thread::Builder::new().name("scheduler".to_owned()).spawn_scoped(threads, run);
-        let scheduler = scheduler.map_err(|error| format!("cannot start a thread for the test: {error}"))?;
+        let scheduler = scheduler.map_err(NotRun::Thread)?;
         // Print the reports on this thread, because libtest captures this thread's output.
         while let Ok(event) = events.next(Duration::MAX) {
             let Some(event) = event else { continue };

@@ -13,7 +13,7 @@ use super::event::{Event, EventSink, Summary};
 use super::plan::{self, Branch};
 use super::report::{self, Destination, Libtest};
 use super::run::{self, Due, Hooks, Results};
-use super::single::{self, Deciding};
+use super::single::{self, Deciding, NotRun};
 use super::{ending, plain_test, runner, termination};
 
 /// One error message for each mistake in this executable's declarations.
@@ -69,17 +69,18 @@ fn close_groups(due: Due) {
     let why = match single::reported(close, &mut Libtest::new(false, Destination::Uncaptured)) {
         Ok(deciding) if !deciding.as_ref().is_some_and(|it| it.verdict.fails()) => return,
         Ok(_) => "a group has failed, as reported above, so the run fails".to_owned(),
-        Err(why) => why,
+        Err(why) => why.to_string(),
     };
     report::problems(&[why]);
     ending::fail_run();
 }
 
 /// Fails if libtest or nextest cannot run the single test in `plan`.
-fn check(plan: &Branch) -> Result<(), String> {
+fn check(plan: &Branch) -> Result<(), NotRun> {
     if !PROBLEMS.is_empty() {
-        return Err(PROBLEMS.join("\npeer: "));
+        return Err(NotRun::Invalid(PROBLEMS.clone()));
     }
+    let needs_main = |what| NotRun::NeedsMain { what, target: name::of_program(&name::own_path()) };
     if plan.any(&|branch| branch.group.repeat != Repeat::ONCE) {
         // A repeated group runs all its tests together in each round, but libtest runs the tests one by one.
         return Err(needs_main("is repeated"));
@@ -90,33 +91,22 @@ fn check(plan: &Branch) -> Result<(), String> {
     Ok(())
 }
 
-fn needs_main(what: &str) -> String {
-    let name = name::of_program(&name::own_path());
-    format!(
-        "this test is in a group that {what}, which stock libtest does not support.\nEnd the target's root \
-        file with `peer::main!();`, and add these lines to Cargo.toml:\n\n[[test]]\nname = \"{name}\"\n\
-        harness = false\n\nMove plain `#[test]` functions to another file: this target will not run them.\n"
-    )
-}
-
 /// Passes the verdict to libtest, by either returning or panicking. The reports have already been printed.
 #[track_caller]
-fn end(test: &Test, deciding: Result<Option<Deciding>, String>) {
+fn end(test: &Test, deciding: Result<Option<Deciding>, NotRun>) {
     let expected = match test.should_panic {
         ShouldPanic::No => None,
         ShouldPanic::Yes => Some("skipped"),
         ShouldPanic::With(expected) => Some(expected),
     };
     let deciding = deciding.and_then(|deciding| match deciding.as_ref().map(|it| &it.verdict) {
-        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => {
-            Err(format!("the test did not run, because a node of `{hook}` went down; its report follows at the exit"))
-        }
+        Some(TestVerdict::Skipped(SkippedBy::Init(hook))) => Err(NotRun::NodeDown { hook: hook.clone() }),
         _ => Ok(deciding),
     });
     match (deciding, expected) {
         (Err(why), None) => panic!("peer: {why}"),
         // A panic could make libtest pass this `#[should_panic]` test, so fail it by returning.
-        (Err(why), Some(_)) => report::problems(&[why]),
+        (Err(why), Some(_)) => report::problems(&[why.to_string()]),
         // The test was skipped, or was repeated zero times. Libtest cannot report a skip, so make this
         // `#[should_panic]` test pass by raising the expected panic.
         (Ok(deciding), Some(expected)) if deciding.as_ref().is_none_or(|deciding| deciding.verdict.is_skip()) => {

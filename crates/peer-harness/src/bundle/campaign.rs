@@ -6,16 +6,17 @@ use std::{fs, io};
 use peer_report::campaign::{Campaign, SHRUNK_FILE};
 use peer_report::page;
 
+use super::error::WriteError;
 use super::write::Bundle;
 
 const JSON: &str = "campaign.json";
 
-pub(crate) fn directory(test: &str) -> Result<PathBuf, String> {
+pub(crate) fn directory(test: &str) -> Result<PathBuf, WriteError> {
     Bundle::directory(&format!("campaign-{test}"), None)
 }
 
 /// Replaces the summary, and adds each shrunk schedule to its bundle. Returns the path of the page.
-pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, String> {
+pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, WriteError> {
     let write = || {
         for (shrunk, page) in campaign.findings.iter().filter_map(|it| it.settled().zip(it.bundle.as_ref())) {
             // The user may have removed the bundle.
@@ -26,7 +27,7 @@ pub(crate) fn write(campaign: &Campaign, directory: &Path) -> Result<PathBuf, St
         replace(&directory.join(JSON), &campaign.json().line())?;
         replace(&directory.join(page::FILE), &page::of_campaign(campaign))
     };
-    write().map_err(|error| format!("cannot write the summary to `{}`: {error}", directory.display()))?;
+    write().map_err(|error| WriteError::Campaign(directory.to_owned(), error))?;
     Ok(directory.join(page::FILE))
 }
 

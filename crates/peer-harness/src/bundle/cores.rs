@@ -16,6 +16,8 @@ use peer_runtime::snapshot::footprint::Footprint;
 use peer_runtime::state::peer_state::PeerState;
 use rustix::process::{Resource, getrlimit};
 
+use super::error::WriteError;
+
 /// The environment variable that enables copying core files into bundles. Copying is opt-in because a core file
 /// contains the process environment, including the secrets of a CI job.
 pub(super) const COPY: &str = "PEER_DUMP_CORES";
@@ -41,7 +43,7 @@ pub(crate) fn find(node: &Footprint, seen: &[PathBuf]) -> Option<Core> {
 }
 
 /// Copies the core file and its executable to `cores/<number>` in the bundle, if `PEER_DUMP_CORES` is set.
-pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), String> {
+pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), WriteError> {
     let Some(path) = core.path.as_ref().filter(|_| setting::is_on(COPY)) else { return Ok(()) };
     let folder = bundle.join(format!("cores/{number}"));
     // A core file is readable only by its owner, and `fs::copy` would preserve that. Create a new file instead, so
@@ -49,7 +51,7 @@ pub(crate) fn copy(core: &Core, bundle: &Path, number: usize) -> Result<(), Stri
     let copy = |from, to| std::io::copy(&mut File::open(from)?, &mut File::create(folder.join(to))?);
     let copied = fs::create_dir_all(&folder).and_then(|()| copy(path, "core"));
     let copied = copied.and_then(|_| copy(&core.program, "executable"));
-    copied.map(drop).map_err(|error| format!("cannot copy `{}` into the bundle: {error}", path.display()))
+    copied.map(drop).map_err(|error| WriteError::Core(path.clone(), error))
 }
 
 fn elsewhere(pattern: &str, pid: u32, is_enabled: bool) -> Result<String, String> {

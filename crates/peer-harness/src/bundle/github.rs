@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use peer_base::util::setting;
 
+use super::error::WriteError;
 use super::index::IndexEntry;
 use super::run;
 
@@ -13,7 +14,7 @@ const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
 /// GitHub drops the whole summary of a step if it exceeds 1 MiB.
 const LONGEST: u64 = 1_000_000;
 
-pub(crate) fn add(entry: &IndexEntry<'_>) -> Result<(), String> {
+pub(crate) fn add(entry: &IndexEntry<'_>) -> Result<(), WriteError> {
     let Some(path) = setting::text(SUMMARY) else { return Ok(()) };
     let attempt = if entry.attempt.is_empty() { String::new() } else { format!(" on {}", entry.attempt) };
     let what = match entry.verdict {
@@ -30,7 +31,7 @@ pub(crate) fn add(entry: &IndexEntry<'_>) -> Result<(), String> {
         // Append the line in a single write, because other tests append to the same file.
         file.write_all(line.as_bytes())
     });
-    written.map_err(|error| format!("cannot write the job summary `{path}` ({SUMMARY}): {error}"))
+    written.map_err(|error| WriteError::JobSummary { path, variable: SUMMARY, error })
 }
 
 /// Formats `text` as a Markdown code span, so that no character acts as markup. The delimiter is longer than any run of

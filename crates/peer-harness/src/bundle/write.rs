@@ -7,6 +7,7 @@ use peer_base::util::name;
 use peer_report::page;
 use peer_runtime::scope::Attachment;
 
+use super::error::WriteError;
 use super::files::Files;
 use super::run;
 
@@ -23,7 +24,7 @@ pub(crate) struct Bundle<'a> {
 
 impl Bundle<'_> {
     /// Creates the directory for the bundle of `name`. `retried` is the attempt number if the attempt will be retried.
-    pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, String> {
+    pub(crate) fn directory(name: &str, retried: Option<usize>) -> Result<PathBuf, WriteError> {
         let create = || {
             let executable = run::create()?.join(name::for_file(&run::executable(), LONGEST));
             fs::create_dir_all(&executable)?;
@@ -34,7 +35,7 @@ impl Bundle<'_> {
     }
 
     /// Writes the bundle into `directory`, and returns the path of its HTML page.
-    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, String> {
+    pub(crate) fn write(self, directory: &Path) -> Result<PathBuf, WriteError> {
         // Remove a partly written bundle: it is useless, and on a full disk it takes space from the next bundle. Return
         // the write error even if the removal fails.
         explained(|| self.fill(directory).inspect_err(|_| drop(fs::remove_dir_all(directory))))?;
@@ -60,18 +61,7 @@ impl Bundle<'_> {
     }
 }
 
-fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, String> {
-    let variable = run::DIRECTORY;
-    let directory = run::parent().ok_or_else(|| {
-        format!(
-            "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
-            target directory; set {variable} to a directory"
-        )
-    })?;
-    write().map_err(|error| {
-        format!(
-            "cannot write the test's failure bundle to `{}`: {error}; set {variable} to another directory",
-            directory.display()
-        )
-    })
+fn explained<T>(write: impl FnOnce() -> io::Result<T>) -> Result<T, WriteError> {
+    let directory = run::parent().ok_or(WriteError::NoDirectory)?;
+    write().map_err(|error| WriteError::Bundle(directory, error))
 }

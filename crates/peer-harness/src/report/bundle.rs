@@ -16,7 +16,7 @@ use peer_report::report::{Attempt, Report};
 use peer_report::verdict::TestVerdict;
 
 use super::plain;
-use crate::bundle::{Bundle, cores, github, index, sources};
+use crate::bundle::{Bundle, WriteError, cores, github, index, sources};
 use crate::event::Note;
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
 use crate::{bundle, running};
@@ -59,7 +59,8 @@ pub(super) fn aside(mut finished: Finished) -> Note {
     let written = if bundle::is_wanted() { write(&mut finished, false) } else { Ok(()) };
     let Rendered { headline, last, .. } = Rendered::of(&finished.report);
     let page = last.bundle.page.as_ref().map(|page| format!("its bundle: {}", page.display()));
-    let rest: String = written.err().into_iter().chain(page).map(|text| format!("; {text}")).collect();
+    let problem = written.err().map(|error| error.to_string());
+    let rest: String = problem.into_iter().chain(page).map(|text| format!("; {text}")).collect();
     Note::Progress(format!("the other failure: {headline}{rest}"))
 }
 
@@ -95,7 +96,7 @@ fn record(finished: &mut Finished, is_retried: bool) -> Vec<String> {
     if !bundle::is_wanted() || is_ignored || report.test().is_none() && !fails {
         return Vec::new();
     }
-    let problem = if fails { write(finished, is_retried).err() } else { None };
+    let problem = if fails { write(finished, is_retried).err().map(|error| error.to_string()) } else { None };
     problem.into_iter().chain(list(&Rendered::of(&finished.report))).collect()
 }
 
@@ -106,7 +107,7 @@ pub(super) fn add_comments(report: &mut Report, comments: impl IntoIterator<Item
 }
 
 /// Writes the bundle of the last attempt, and adds its page to the report.
-pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), String> {
+pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), WriteError> {
     let report = &mut finished.report;
     let sources = sources::excerpts(&report.locations());
     let Some(Attempt { bundle: facts, .. }) = report.attempts.last_mut() else { return Ok(()) };
@@ -125,7 +126,7 @@ pub(super) fn write(finished: &mut Finished, is_retried: bool) -> Result<(), Str
 }
 
 /// Writes the texts of a finding's bundle again, after its schedule was shrunk.
-pub(super) fn revise(finished: &mut Finished) -> Result<(), String> {
+pub(super) fn revise(finished: &mut Finished) -> Result<(), WriteError> {
     let Some(Attempt { bundle: facts, .. }) = finished.report.attempts.last_mut() else { return Ok(()) };
     // The user may have removed the bundle. The texts in a bundle do not name its page.
     let Some(page) = facts.page.take_if(|page| page.exists()) else { return Ok(()) };
@@ -133,7 +134,7 @@ pub(super) fn revise(finished: &mut Finished) -> Result<(), String> {
     let texts = texts(finished, &page.with_file_name(""), false);
     finished.report.attempts.last_mut().into_iter().for_each(|last| last.bundle.page = Some(page.clone()));
     let written = texts.iter().try_for_each(|(file, text)| bundle::campaign::replace(&page.with_file_name(file), text));
-    written.map_err(|error| format!("cannot update the bundle of `{}`: {error}", page.display()))
+    written.map_err(|error| WriteError::Update(page, error))
 }
 
 /// Adds the command that replays a file in `directory` to the report, and returns the texts of the bundle.
@@ -184,7 +185,7 @@ pub(super) fn list(result: &Rendered<'_>) -> Vec<String> {
     if let (Err(error), Some(_)) = (index::add(&entry), entry.page) {
         problems.push(format!("cannot add the result to the run's index: {error}"));
     }
-    problems.extend(github::add(&entry).err());
+    problems.extend(github::add(&entry).err().map(|error| error.to_string()));
     problems
 }
 

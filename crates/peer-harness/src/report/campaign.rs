@@ -38,7 +38,7 @@ struct Shown {
     printed: Duration,
     /// The directory of the summary, or why it cannot be written.
     #[cfg(feature = "harness")]
-    directory: Option<Result<PathBuf, String>>,
+    directory: Option<Result<PathBuf, bundle::WriteError>>,
 }
 
 impl Campaigns {
@@ -102,7 +102,7 @@ fn add_shrunk(result: &mut Finished, shrunk: &Shrunk) -> Option<String> {
     result.report.attempts.last_mut()?.add_shrunk(shrunk);
     #[cfg(feature = "harness")]
     if let Err(problem) = super::bundle::revise(result) {
-        return Some(problem);
+        return Some(problem.to_string());
     }
     result.report.attempts.last()?.bundle.rerun_note.as_ref()?;
     Some(format!("rerun: {}", result.report.rerun.as_ref()?))
@@ -156,8 +156,10 @@ impl Shown {
         if !bundle::is_wanted() {
             return None;
         }
-        let directory = self.directory.get_or_insert_with(|| bundle::campaign::directory(&campaign.test)).clone();
-        let written = directory.and_then(|directory| bundle::campaign::write(campaign, &directory));
+        let written = match self.directory.get_or_insert_with(|| bundle::campaign::directory(&campaign.test)) {
+            Ok(directory) => bundle::campaign::write(campaign, directory).map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
         campaign.page = written.clone().ok();
         Some(written.map_or_else(|why| why, |page| format!("its summary: {}", page.display())))
     }

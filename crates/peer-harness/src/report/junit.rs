@@ -14,7 +14,7 @@ use peer_report::verdict::TestVerdict;
 use quick_junit::{NonSuccessKind, Property, Report, TestCase, TestCaseStatus, TestRerun, TestSuite, XmlString};
 
 use super::message::Message;
-use super::terminal::Terminal;
+use super::terminal::{OpenError, Terminal};
 use crate::event::Event;
 
 pub(super) struct JUnit {
@@ -32,8 +32,8 @@ pub(super) struct JUnit {
 impl JUnit {
     /// Creates the report file, with a placeholder which says that the run has not finished. The final report replaces
     /// the placeholder.
-    pub(super) fn create(path: &Path) -> Result<Self, String> {
-        let cannot = |error: io::Error| format!("cannot write --junit {}: {error}", path.display());
+    pub(super) fn create(path: &Path) -> Result<Self, OpenError> {
+        let cannot = |error| OpenError::File { flag: "--junit", path: path.to_owned(), error };
         // The path is made absolute, because a test may change the current directory.
         let target = fs::canonicalize(path).or_else(|_| std::path::absolute(path)).map_err(cannot)?;
         target.parent().map_or(Ok(()), fs::create_dir_all).map_err(cannot)?;

@@ -37,7 +37,7 @@ impl PlainReport {
         finished.add_rerun();
         #[cfg(feature = "harness")]
         if crate::bundle::is_wanted() {
-            let problem = super::bundle::write(&mut finished, false).err();
+            let problem = super::bundle::write(&mut finished, false).err().map(|error| error.to_string());
             super::bundle::add_comments(&mut finished.report, problem);
         }
         let mut report = finished.report;

@@ -15,7 +15,7 @@ use super::message::Message;
 use super::nextest::Nextest;
 use super::progress::Progress;
 use super::settings::{Format, ReportSettings};
-use super::terminal::Terminal;
+use super::terminal::{OpenError, Terminal};
 use super::{json, plain};
 use crate::declare::Test;
 use crate::event::{Event, Events};
@@ -35,14 +35,14 @@ impl Reporting {
     }
 }
 
-/// Opens the outputs, and starts the thread that reports `events`. The error says what cannot be opened or started.
-pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reporting, String> {
+/// Opens the outputs, and starts the thread that reports `events`.
+pub(crate) fn start(settings: ReportSettings, events: Events) -> Result<Reporting, OpenError> {
     let mut reporter = Reporter::open(&settings)?;
     let thread = thread::Builder::new().name("report".to_owned()).spawn(move || {
         reporter.run(&events);
         !reporter.terminal.has_failed()
     });
-    Ok(Reporting { thread: thread.map_err(|error| format!("cannot start the reporter thread: {error}"))? })
+    Ok(Reporting { thread: thread.map_err(OpenError::Thread)? })
 }
 
 /// Prints the list of tests, without starting a run. Returns false if the list cannot be written.
@@ -58,7 +58,7 @@ pub(crate) fn print(text: &str) -> bool {
             !terminal.has_failed()
         }
         Err(error) => {
-            plain::problems(&[error]);
+            plain::problems(&[error.to_string()]);
             false
         }
     }
@@ -82,7 +82,7 @@ enum Lines {
 }
 
 impl Reporter {
-    fn open(settings: &ReportSettings) -> Result<Self, String> {
+    fn open(settings: &ReportSettings) -> Result<Self, OpenError> {
         Ok(Self {
             terminal: Terminal::open(settings)?,
             lines: match settings.format {

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::os::fd::AsFd;
+use std::path::PathBuf;
 
 use anstream::{AutoStream, ColorChoice};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -10,6 +11,17 @@ use peer_base::util::{sanitize, setting};
 use peer_report::render::palette::Palette;
 
 use super::settings::{Format, ReportSettings};
+
+/// Why the reports of a run cannot start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error("cannot write {flag} {path}: {error}")]
+    File { flag: &'static str, path: PathBuf, error: io::Error },
+    #[error("cannot duplicate a standard stream: {0}")]
+    Stream(io::Error),
+    #[error("cannot start the reporter thread: {0}")]
+    Thread(io::Error),
+}
 
 pub(super) struct Terminal {
     out: Box<dyn Write + Send>,
@@ -24,13 +36,13 @@ pub(super) struct Terminal {
 }
 
 impl Terminal {
-    pub(super) fn open(settings: &ReportSettings) -> Result<Self, String> {
+    pub(super) fn open(settings: &ReportSettings) -> Result<Self, OpenError> {
         let (out, out_name) = match &settings.logfile {
             Some(path) => {
                 let name = format!("--logfile {}", path.display());
                 // The file is created before the run, so that an error stops the run before any test starts.
                 let file = path.parent().map_or(Ok(()), std::fs::create_dir_all).and_then(|()| File::create(path));
-                (file.map_err(|error| format!("cannot write {name}: {error}"))?, name)
+                (file.map_err(|error| OpenError::File { flag: "--logfile", path: path.clone(), error })?, name)
             }
             None => (unlocked(io::stdout())?, "standard output".to_owned()),
         };
@@ -101,10 +113,6 @@ impl Terminal {
 }
 
 /// Duplicates the stream's descriptor, to bypass the standard library's lock. A test may hold that lock indefinitely.
-fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, String> {
-    stream
-        .as_fd()
-        .try_clone_to_owned()
-        .map(File::from)
-        .map_err(|error| format!("cannot duplicate a standard stream: {error}"))
+fn unlocked(stream: impl AsFd + IsTerminal) -> Result<File, OpenError> {
+    stream.as_fd().try_clone_to_owned().map(File::from).map_err(OpenError::Stream)
 }

@@ -1,0 +1,25 @@
+//! The errors of writing bundles and summaries. A report mentions them, but they change no verdict.
+
+use std::io;
+use std::path::PathBuf;
+
+use super::run::DIRECTORY;
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum WriteError {
+    #[error(
+        "no bundle (the directory with the failure report) was written: this executable is outside cargo's \
+        target directory; set {DIRECTORY} to a directory"
+    )]
+    NoDirectory,
+    #[error("cannot write the test's failure bundle to `{0}`: {1}; set {DIRECTORY} to another directory")]
+    Bundle(PathBuf, io::Error),
+    #[error("cannot update the bundle of `{0}`: {1}")]
+    Update(PathBuf, io::Error),
+    #[error("cannot copy `{0}` into the bundle: {1}")]
+    Core(PathBuf, io::Error),
+    #[error("cannot write the summary to `{0}`: {1}")]
+    Campaign(PathBuf, io::Error),
+    #[error("cannot write the job summary `{path}` ({variable}): {error}")]
+    JobSummary { path: String, variable: &'static str, error: io::Error },
+}
