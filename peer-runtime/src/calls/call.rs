@@ -60,7 +60,7 @@ const STALLED: &str = "a fault of the node's disk is holding or delaying a sync;
 #[must_use = "a call is not sent until it is awaited; to send without waiting, use `cast`"]
 pub struct Call<R> {
     call: UntypedCall,
-    decode: fn(&[u8]) -> Result<R, String>,
+    decode: fn(&[u8]) -> Result<R, codec::CodecError>,
 }
 
 /// The part of a call that does not depend on the result type. It is a separate type so that its code is compiled only
@@ -84,7 +84,7 @@ impl<R> Call<R> {
         peer: Arc<Incarnation>,
         name: CallName,
         frame: Result<(u64, Vec<u8>), Error>,
-        decode: fn(&[u8]) -> Result<R, String>,
+        decode: fn(&[u8]) -> Result<R, codec::CodecError>,
     ) -> Self {
         let state = match frame {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
@@ -211,7 +211,9 @@ impl<R: DeserializeOwned> Future for Call<R> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         self.call.poll(cx).map(|payload| {
             let payload = payload?;
-            let undecoded = |problem: String| self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem);
+            let undecoded = |problem: codec::CodecError| {
+                self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem.to_string())
+            };
             let result = (self.decode)(&payload).map_err(undecoded)?;
             if codec::is_err::<R>(&payload) {
                 self.call.peer.link.calls.returned_err(self.call.name.shown());

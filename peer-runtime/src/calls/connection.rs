@@ -281,7 +281,8 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
         ToOrigin::Panic { seq, panic } => answered(peer, seq, CallAnswer::Panic(panic)),
         ToOrigin::Refused { seq, refusal, text } => answered(peer, seq, CallAnswer::Refused(refusal, text.to_owned())),
         ToOrigin::Message { to, .. } if to.name() == InnerCrash::MAILBOX => {
-            let (all, own) = (codec::from_postcard(payload).map_err(Reason::Protocol)?, &peer.identity);
+            let (all, own) =
+                (codec::from_postcard(payload).map_err(|error| Reason::Protocol(error.to_string()))?, &peer.identity);
             peer.incidents().set_inner(&own.name, own.since, own.options.given.crashes, all);
             peer.event(PeerEvent::VerdictMayChange);
         }

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use peer_node::api::codec::{self, Encoding};
+use peer_node::api::codec::{self, CodecError, Encoding};
 use peer_node::api::mailbox::{Message, Target};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry;
@@ -17,7 +17,7 @@ use crate::state::erlang_peer::ErlangPeer;
 use crate::state::incarnation::Incarnation;
 
 /// A function that appends the encoded arguments of a call to a buffer.
-type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), String> + 'a;
+type Encode<'a> = dyn Fn(&mut Vec<u8>) -> Result<(), CodecError> + 'a;
 
 /// Encodes a call for a node that runs the same build as the origin. `name` is the function's type name. Returns the
 /// sequence number and the frame of the call.

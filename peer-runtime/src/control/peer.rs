@@ -128,7 +128,7 @@ impl Peer {
         let current = self.current();
         let frame = send::named_call(&current, function, &args);
         let decode = match send::names_encoding(&current) {
-            Encoding::Term => peer_node::term::decode,
+            Encoding::Term => codec::from_term,
             _ => codec::from_message_pack,
         };
         Call::new(current, CallName::of(format!("{module}::{name}")), frame, decode)

@@ -86,7 +86,7 @@ impl Setup<'_> {
                 continue;
             }
             if flags::VARIABLES.contains(&&*name) {
-                script_flags.extend(flags::parse(&value.to_string_lossy(), &name)?);
+                script_flags.extend(flags::parse(&value.to_string_lossy(), &name).map_err(|error| error.to_string())?);
             } else {
                 self.start.release.exported.push((name, value));
             }
@@ -94,7 +94,7 @@ impl Setup<'_> {
         // Only the `elixir` script reads this variable. `erl` does not, so convert its value to flags.
         const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
         if let Some(value) = variable(&self.start.request(self.base).env, ELIXIR) {
-            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
+            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR).map_err(|error| error.to_string())?);
         }
         Ok(script_flags)
     }

@@ -59,7 +59,7 @@ fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
 /// Decodes a payload with this crate and with postcard, and encodes it again with both.
 pub fn payloads(bytes: &[u8]) -> bool {
     let mut rest = bytes;
-    let ours = codec::take::<Value>(&mut rest).map(|value| (value, rest));
+    let ours = codec::take::<Value>(&mut rest).map(|value| (value, rest)).map_err(|error| error.to_string());
     let theirs = postcard::take_from_bytes::<Value>(bytes).map_err(|error| error.to_string());
     // Compare the debug output, since NaN does not equal itself.
     assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));

@@ -56,7 +56,7 @@ pub fn terms(input: &[u8]) -> bool {
     assert_eq!(again.to_binary(), bytes, "{term}");
     assert_eq!(Term::new(&term).expect("a term is a value").to_binary(), bytes, "{term}");
     if let Err(problem) = term::append(&term, &mut Vec::new()) {
-        assert!(problem.ends_with("twice"), "{problem}");
+        assert!(problem.to_string().ends_with("twice"), "{problem}");
     }
     check::<Payload>(&term);
     check::<Value>(&term);
@@ -79,7 +79,7 @@ fn check_stream(input: &[u8]) {
 /// Parses the input as a `vm.args` file, and checks that the flags survive a round trip.
 fn check_flags(input: &[u8]) {
     let Ok(read) = flags::parse(&String::from_utf8_lossy(input), "vm.args") else { return };
-    assert_eq!(flags::parse(&flags::write(&read), "its copy"), Ok(read));
+    assert_eq!(flags::parse(&flags::write(&read), "its copy").expect("what was written can be read"), read);
 }
 
 /// Checks that a `T` decoded from the term survives a round trip. Compares the encoded bytes, since NaN does not equal

@@ -22,7 +22,8 @@ const ARGS: &str = "PEER_PLACEMENT_ARGS";
 static HOSTS: LazyLock<Result<Vec<Host>, String>> = LazyLock::new(|| {
     let Some(list) = setting::text(PLACEMENT).filter(|list| !setting::is_off(list)) else { return Ok(Vec::new()) };
     let hosts = hosts(&list).map(spread).map_err(|error| error.to_string())?;
-    let args = setting::variable(ARGS, |text| shlex::split(text).ok_or_else(|| "words with closed quotes".to_owned()))?;
+    let args = setting::variable(ARGS, |text| shlex::split(text).ok_or("words with closed quotes"))
+        .map_err(|error| error.to_string())?;
     Ok(hosts.into_iter().map(|host| host.args(args.iter().flatten())).collect())
 });
 
@@ -96,7 +97,7 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
     peer_ip::of_peer(options).map_err(Error::bad_option)?;
-    ip::of_variable().map_err(Error::bad_option)?;
+    ip::of_variable().map_err(|error| Error::bad_option(error.to_string()))?;
     #[cfg(hosts)]
     if let Some(host) = &options.on {
         Host::timeout_of_variable().map_err(Error::bad_option)?;

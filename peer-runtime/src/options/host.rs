@@ -348,7 +348,7 @@ impl Host {
 #[cfg(hosts)]
 impl Host {
     pub(crate) fn timeout_of_variable() -> Result<Option<Duration>, String> {
-        setting::variable(TIMEOUT, setting::duration)
+        setting::variable(TIMEOUT, setting::duration).map_err(|error| error.to_string())
     }
 
     /// The time-out that the user has set, directly or with `PEER_HOST_TIMEOUT`. An invalid value of the variable is

@@ -35,7 +35,7 @@ impl PeerEvents for Scope {
             PeerEvent::Fault(text) => self.0.transcript.fault(name, text),
             PeerEvent::Message(message) => {
                 if let Err(why) = peer_node::node::route::deliver(&self.0.mailboxes, message) {
-                    self.0.transcript.note(name, &why);
+                    self.0.transcript.note(name, &why.to_string());
                 }
             }
             PeerEvent::Band(band) => self.add_band(band),

@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 
 use peer_base::util::mutex::Mutex;
-use peer_node::api::codec::Encoding;
+use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::api::mailbox::{Message, Target};
 use peer_node::distribution::{Member, Process, encoded};
 use peer_node::protocol::wire::message::{BootSpec, Connect};
@@ -62,12 +62,17 @@ impl ErlangPeer {
         term::too_long(name)
     }
 
-    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
-        if self.is_none_nil { term::append_arguments(&NoneAsNil(args), out) } else { term::append_arguments(args, out) }
+    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        let appended = if self.is_none_nil {
+            term::append_arguments(&NoneAsNil(args), out)
+        } else {
+            term::append_arguments(args, out)
+        };
+        Ok(appended?)
     }
 
     /// Encodes a message as a term.
-    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, String> {
+    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, CodecError> {
         let to = match to {
             Target::Name(name) => self.process(&name),
             to => to,

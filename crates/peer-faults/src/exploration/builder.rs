@@ -238,10 +238,11 @@ impl Exploration {
         if settings.parallel == 0 || check_timeout.is_zero() {
             return Err("`parallel` and `check_timeout` must be greater than 0".to_owned());
         }
-        settings.seed = setting::seed()?.unwrap_or(settings.seed);
-        let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))?;
+        settings.seed = setting::seed().map_err(|error| error.to_string())?.unwrap_or(settings.seed);
+        let jobs = setting::variable("PEER_JOBS", |text| setting::number(text, 1..=usize::MAX))
+            .map_err(|error| error.to_string())?;
         settings.parallel = settings.parallel.min(jobs.unwrap_or(usize::MAX));
-        let timeout = setting::scaled(check_timeout)?;
+        let timeout = setting::scaled(check_timeout).map_err(|error| error.to_string())?;
         let ordinal = test.count_exploration();
         let replayed = SavedState::requested(test.name())?.filter(|saved| saved.ordinal == ordinal);
         if replayed.is_some() {

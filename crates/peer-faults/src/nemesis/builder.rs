@@ -402,7 +402,7 @@ impl<'a> Nemesis<'a> {
 
     fn draw(self, player: &Player<'_>, duration: Duration) -> Result<Plan, String> {
         let trial = &player.trial;
-        let chosen = trial.round_seed.or(setting::seed()?).or(self.seed);
+        let chosen = trial.round_seed.or(setting::seed().map_err(|error| error.to_string())?).or(self.seed);
         let seed = chosen.or(trial.seed.get().copied()).unwrap_or_else(fresh_seed);
         trial.seed.get_or_init(|| seed);
         let may_tear = self.has_defaults() && player.cluster.has_disks();

@@ -21,7 +21,7 @@ pub(crate) fn shrink_limit() -> Result<Option<Duration>, String> {
         Ok(is_on) => Ok(is_on.then_some(SHRINK)),
         Err(_) => setting::duration(text).map(Some),
     };
-    setting::variable("PEER_SHRINK", parse).map(Option::flatten)
+    setting::variable("PEER_SHRINK", parse).map(Option::flatten).map_err(|error| error.to_string())
 }
 
 /// The path and the text of the schedule that `PEER_NEMESIS` names.

@@ -24,7 +24,7 @@ pub(crate) async fn start(
     let failed = |kind, what: String| Error::new(kind, "creating a network", what);
     let broken = move |error: io::Error| failed(ErrorKind::Io, error.to_string());
     redirect_process().map_err(|error| failed(ErrorKind::NotAvailable, error.to_string()))?;
-    let chosen = setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem))?;
+    let chosen = setting::seed().map_err(|problem| failed(ErrorKind::BadOption, problem.to_string()))?;
     let seed = seed.or(chosen).unwrap_or_else(seed::fresh);
     let node = launch::request(&Resolved::default())?;
     let request = SpawnRequest { args: vec![SWITCH.into()], stdin: Stdin::Socket, output: Output::Console, ..node };

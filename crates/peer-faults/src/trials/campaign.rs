@@ -12,7 +12,7 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::setting;
 use peer_harness::event::Note;
 use peer_harness::outcome::AttemptOutcome;
-use peer_harness::run::nemesis::{Campaigning, Ended};
+use peer_harness::run::nemesis::{CampaignOutcome, Campaigning};
 use peer_report::campaign::{Campaign, State};
 use peer_report::problem::Problem;
 use peer_report::verdict::{ShouldPanic, TestVerdict};
@@ -31,7 +31,7 @@ use crate::seed::Drawing;
 
 const OVERLONG: &str = "it was longer than an ordinary run, and exceeded the `timetrap` of the test";
 
-pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
+pub(crate) fn campaign(harness: &Campaigning<'_>) -> CampaignOutcome {
     let attempting = &harness.attempting;
     let is_guided = !setting::text("PEER_GUIDE").is_some_and(|text| setting::is_off(&text));
     let summary = Campaign { test: attempting.test.path(), limit: harness.limit, is_guided, ..Campaign::default() };
@@ -76,11 +76,11 @@ pub(crate) fn campaign(harness: &Campaigning<'_>) -> Ended {
         rounds.work(seed);
         None
     });
-    let Some(first) = ordinary else { return Ended::Campaign(rounds.end(&expected)) };
+    let Some(first) = ordinary else { return CampaignOutcome::Campaign(rounds.end(&expected)) };
     if let Some(Err(why)) = rounds.fitness.get().filter(|_| first.trial.plan.get().is_some()) {
         attempting.note(Note::Campaign(format!("PEER_CAMPAIGN runs this test only once, because {why}")));
     }
-    Ended::Ordinary(Box::new(conclude(first, attempting)))
+    CampaignOutcome::Ordinary(Box::new(conclude(first, attempting)))
 }
 
 /// Ends the wait for a nemesis when it is dropped, even in a panic.

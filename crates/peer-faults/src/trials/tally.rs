@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use peer_report::campaign::{Campaign, Finding, Meeting};
+use peer_report::campaign::{Campaign, CampaignFinding, Meeting};
 use peer_report::foreign::log_lines::pattern;
 
 use super::cause::Cause;
@@ -77,7 +77,7 @@ impl Tally {
             return None;
         }
         self.causes.push(cause.clone());
-        self.summary.findings.push(Finding { round, seed, after, count: 1, ..Finding::default() });
+        self.summary.findings.push(CampaignFinding { round, seed, after, count: 1, ..CampaignFinding::default() });
         Some(self.causes.len() - 1)
     }
 

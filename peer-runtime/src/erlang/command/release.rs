@@ -142,11 +142,11 @@ impl Release {
     ) -> Result<String, String> {
         let path = variable(env, "RELEASE_VM_ARGS").or_else(|| variable(env, "VMARGS_PATH"));
         let text = self.content("vm.args", path, env)?.unwrap_or_default();
-        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
+        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args").map_err(|error| error.to_string())?);
         for path in all.iter_mut().filter(|flag| flag.name == "-args_file").flat_map(|flag| &mut flag.values) {
             *path = self.root.join(&path).to_string_lossy().into_owned();
         }
-        let mut all = flags::expand(all)?;
+        let mut all = flags::expand(all).map_err(|error| error.to_string())?;
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
         let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));

@@ -1,6 +1,6 @@
 //! Without the feature `erlang`, the origin keeps no Erlang state.
 
-use peer_node::api::codec::Encoding;
+use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::api::mailbox::{Message, Target};
 use peer_node::protocol::wire::message::BootSpec;
 use peer_node::term;
@@ -21,11 +21,11 @@ impl ErlangPeer {
         None
     }
 
-    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
-        term::append(args, out)
+    pub(crate) fn append_arguments(&self, args: &impl Serialize, out: &mut Vec<u8>) -> Result<(), CodecError> {
+        Ok(term::append(args, out)?)
     }
 
-    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, String> {
+    pub(crate) fn message(&self, to: Target, content: &impl Serialize) -> Result<Message, CodecError> {
         Message::new(to, Encoding::Term, content)
     }
 
