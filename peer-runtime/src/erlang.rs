@@ -7,6 +7,7 @@ mod calls;
 mod command;
 mod connection;
 mod distribution;
+mod error;
 mod eval;
 mod io_server;
 pub(crate) mod prepare;

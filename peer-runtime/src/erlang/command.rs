@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use peer_node::diag::error::Error;
 use peer_node::distribution::flags::{self, Flag};
 
+use super::error::SetupError;
 use crate::options::resolved::Resolved;
 use crate::options::{Connection, EnvValue, Erlang, Exec};
 use crate::process::client::{Output, SpawnRequest, Stdin};
@@ -68,7 +69,7 @@ pub(crate) fn launcher(options: &Resolved) -> Option<&'static str> {
     options.exec.as_ref()?.launcher()
 }
 
-fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), String> {
+fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), SetupError> {
     let has = |name: &str| erlang.flags.iter().any(|flag| flag == name);
     let is_here = launcher(options).is_none();
     let faults = [
@@ -105,12 +106,12 @@ fn verify(erlang: &Erlang, options: &Resolved) -> Result<(), String> {
              arguments of `exec`",
         ),
     ];
-    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(problem.to_owned()))
+    faults.into_iter().find(|(is_so, _)| *is_so).map_or(Ok(()), |(_, problem)| Err(SetupError::Conflict(problem)))
 }
 
 /// Builds the `erl` command with all its flags, but without the arguments from the option `args`. If an emulator flag
 /// appears twice, the later value wins.
-fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, String> {
+fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, SetupError> {
     let release = release(erlang, options)?;
     let mut args: Vec<OsString> = ["-noshell"].into_iter().chain(start::ANCHOR).map(Into::into).collect();
     if options.connection != Connection::StandardIo {
@@ -139,18 +140,18 @@ fn command(erlang: &Erlang, options: &Resolved) -> Result<Exec, String> {
     Ok(Exec { program: program.unwrap_or_else(|| "erl".into()), args: defaults.chain(args).collect() })
 }
 
-fn absolute(path: &Path) -> Result<PathBuf, String> {
-    std::path::absolute(path).map_err(|error| format!("invalid path {path:?}: {error}"))
+fn absolute(path: &Path) -> Result<PathBuf, SetupError> {
+    std::path::absolute(path).map_err(|error| SetupError::Path(path.to_owned(), error))
 }
 
 /// Reads the release of the node, if it has one.
-pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Release>, String> {
+pub(crate) fn release(erlang: &Erlang, options: &Resolved) -> Result<Option<Release>, SetupError> {
     let Some(directory) = &erlang.release else { return Ok(None) };
     let release = Release::read(absolute(directory)?)?;
     if options.connection != Connection::StandardIo && release.reboots() {
         let problem = "the release has `reboot_system_after_config` set, and `peer` can control the node across that \
-            reboot only over standard I/O";
-        return Err(format!("{problem}: remove `connection`"));
+            reboot only over standard I/O: remove `connection`";
+        return Err(SetupError::Conflict(problem));
     }
     Ok(Some(release))
 }

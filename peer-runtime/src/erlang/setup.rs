@@ -5,12 +5,12 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use peer_base::util::name;
 use peer_node::distribution::flags::{self, Flag};
 use peer_node::distribution::{self, Member};
 use peer_node::term::Atom;
 
 use super::command::{self as launch, Cluster, Name, Release, StartFlags, variable};
+use super::error::SetupError;
 use super::tools;
 use crate::options::Erlang;
 use crate::options::resolved::Resolved;
@@ -45,7 +45,7 @@ pub(super) struct Setup<'a> {
 impl Setup<'_> {
     /// Adds the code of Elixir or of the release to the node. Returns the applications that the release starts during
     /// boot.
-    pub(super) async fn add_code(&mut self, erlang: &Erlang) -> Result<Vec<Atom>, String> {
+    pub(super) async fn add_code(&mut self, erlang: &Erlang) -> Result<Vec<Atom>, SetupError> {
         if self.base.program == Path::new("erl") {
             self.start.erl = tools::erl_behind_shim(self.options).await?;
         }
@@ -59,7 +59,7 @@ impl Setup<'_> {
         Ok(Vec::new())
     }
 
-    async fn configure(&mut self, release: &Release) -> Result<(), String> {
+    async fn configure(&mut self, release: &Release) -> Result<(), SetupError> {
         self.start.release.defaults = release.variables(self.name, self.directory).into();
         let script = release.file("env.sh");
         let script_flags = if script.exists() { self.source(&script).await? } else { Vec::new() };
@@ -79,14 +79,14 @@ impl Setup<'_> {
 
     /// Runs the `env.sh` of a release, and records the variables that the script exports. Returns the `erl` flags that
     /// the script sets.
-    async fn source(&mut self, script: &Path) -> Result<Vec<Flag>, String> {
+    async fn source(&mut self, script: &Path) -> Result<Vec<Flag>, SetupError> {
         let mut script_flags = Vec::new();
         for (name, value) in tools::exported(script, &self.start.request(self.base)).await? {
             if self.has_variable(&name) || launch::REPLACED_KEYS.contains(&&*name) {
                 continue;
             }
             if flags::VARIABLES.contains(&&*name) {
-                script_flags.extend(flags::parse(&value.to_string_lossy(), &name).map_err(|error| error.to_string())?);
+                script_flags.extend(flags::parse(&value.to_string_lossy(), &name)?);
             } else {
                 self.start.release.exported.push((name, value));
             }
@@ -94,21 +94,18 @@ impl Setup<'_> {
         // Only the `elixir` script reads this variable. `erl` does not, so convert its value to flags.
         const ELIXIR: &str = "ELIXIR_ERL_OPTIONS";
         if let Some(value) = variable(&self.start.request(self.base).env, ELIXIR) {
-            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR).map_err(|error| error.to_string())?);
+            script_flags.extend(flags::parse(&value.to_string_lossy(), ELIXIR)?);
         }
         Ok(script_flags)
     }
 
     /// Configures the node to join the cluster that `member` belongs to.
-    pub(super) async fn join(&mut self, member: &Member) -> Result<(), String> {
+    pub(super) async fn join(&mut self, member: &Member) -> Result<(), SetupError> {
         self.check_cluster(member)?;
         let of_cluster = member.name().split_once('@').map_or("localhost", |(_, host)| host);
         let is_long = of_cluster.contains('.');
         if has_long_name(self.options).is_some_and(|own| own != is_long) {
-            return Err(format!(
-                "nodes with long and short names cannot connect: set `host` and `longnames` to match `{}`",
-                member.name()
-            ));
+            return Err(SetupError::MixedNames { member: member.name().to_owned() });
         }
         let host = self.options.given.host.as_deref().unwrap_or(of_cluster);
         let interface = match self.address(host, member).await? {
@@ -125,39 +122,34 @@ impl Setup<'_> {
     }
 
     /// Rejects user settings that would prevent the node from joining its cluster.
-    fn check_cluster(&self, member: &Member) -> Result<(), String> {
+    fn check_cluster(&self, member: &Member) -> Result<(), SetupError> {
         let env = &self.options.given.env;
         if self.has_variable("ERL_EPMD_PORT")
             && variable(env, "ERL_EPMD_PORT").is_some_and(|port| port != *member.epmd_port().to_string())
         {
-            return Err(
+            return Err(SetupError::Conflict(
                 "the option `env` sets ERL_EPMD_PORT to a port that the cluster does not use: to choose the port, \
-                 use `.cluster(&node)` with `erlang::node().epmd_port(..)`"
-                    .to_owned(),
-            );
+                 use `.cluster(&node)` with `erlang::node().epmd_port(..)`",
+            ));
         }
         let cookies = launch::given_flags(&self.base.args, env).into_iter().filter(|flag| flag.name == "-setcookie");
         if cookies.into_iter().any(|flag| matches!(&flag.values[..], [cookie] if cookie != member.cookie())) {
-            let sources = flags::VARIABLES.join(", ");
-            return Err(format!(
-                "`-setcookie` would replace the cookie of the cluster: remove it from {sources} or `exec`"
-            ));
+            return Err(SetupError::OtherCookie);
         }
         Ok(())
     }
 
     /// Returns the address on which the node listens. Returns `None` if the cluster listens on all interfaces and the
     /// node has no `host` option.
-    async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, String> {
+    async fn address(&self, host: &str, member: &Member) -> Result<Option<IpAddr>, SetupError> {
         let address = distribution::address(host).await;
         if self.options.given.host.is_none() {
             return Ok(address.ok().filter(IpAddr::is_loopback));
         }
-        let unknown =
-            |error| format!("`host: {host:?}` is not an address of this machine (`{}`): {error}", name::full_host());
+        let unknown = |error| SetupError::ForeignHost { host: host.to_owned(), error };
         let ip = address.map_err(unknown)?;
         if ip.is_ipv6() {
-            return Err(format!("`host: {host:?}` has no IPv4 address"));
+            return Err(SetupError::NoIpv4 { host: host.to_owned() });
         }
         member.admit_host(ip).await.map_err(unknown)?;
         Ok(Some(ip))
@@ -169,14 +161,14 @@ impl Setup<'_> {
     }
 
     /// Writes a file into the node's directory, and returns its path.
-    fn write(&self, name: &str, content: &[u8]) -> Result<PathBuf, String> {
+    fn write(&self, name: &str, content: &[u8]) -> Result<PathBuf, SetupError> {
         let path = self.directory.join(name);
         write_private(&path, content).map(|()| path)
     }
 }
 
 /// Writes a file that only this user can read.
-fn write_private(path: &Path, content: &[u8]) -> Result<(), String> {
+fn write_private(path: &Path, content: &[u8]) -> Result<(), SetupError> {
     let write = || {
         match std::fs::remove_file(path) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -185,5 +177,5 @@ fn write_private(path: &Path, content: &[u8]) -> Result<(), String> {
         }
         std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?.write_all(content)
     };
-    write().map_err(|error| format!("cannot write `{}`: {error}", path.display()))
+    write().map_err(|error| SetupError::Write(path.to_owned(), error))
 }

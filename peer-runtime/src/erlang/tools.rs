@@ -12,6 +12,7 @@ use peer_base::util::timeouts::{self, Deadline};
 use peer_node::protocol::link::reader::Reader;
 
 use super::command::variable;
+use super::error::SetupError;
 use crate::options::Exec;
 use crate::options::resolved::Resolved;
 use crate::process::client::{self, Output, SpawnRequest, Spawned};
@@ -42,7 +43,7 @@ pub(super) fn root(program: &Path, options: &Resolved) -> Option<PathBuf> {
 
 /// If the `erl` in `PATH` is a version manager's shim, returns the real `erl` behind it. The node cannot run the shim
 /// itself, because a shim needs the user's home directory and working directory.
-pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf>, String> {
+pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf>, SetupError> {
     let Some(shim) = find("erl".as_ref(), options).filter(|erl| erl.ends_with("shims/erl")) else { return Ok(None) };
     let print = "io:format(\"~n~ts\", [code:root_dir()]), halt().";
     let root = ask_path((shim, ["-noshell", "-boot", "no_dot_erlang", "-eval", print]).into(), options).await?;
@@ -50,18 +51,18 @@ pub(super) async fn erl_behind_shim(options: &Resolved) -> Result<Option<PathBuf
 }
 
 /// Returns the module directories of the `elixir` in `PATH`. The list is empty if `PATH` has no `elixir`.
-pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>, String> {
+pub(super) async fn elixir_libraries(options: &Resolved) -> Result<Vec<PathBuf>, SetupError> {
     let Some(elixir) = find("elixir".as_ref(), options) else { return Ok(Vec::new()) };
     let home = match root(&elixir, options).map(|root| root.join("lib")) {
         Some(home) if home.join("elixir/ebin").is_dir() => home,
         _ => ask_path((elixir, ["-e", "IO.write([10, Path.dirname(:code.lib_dir(:elixir))])"]).into(), options).await?,
     };
-    let libraries = std::fs::read_dir(&home).map_err(|error| format!("cannot read `{}`: {error}", home.display()))?;
+    let libraries = std::fs::read_dir(&home).map_err(|error| SetupError::Read(home, error))?;
     Ok(libraries.flatten().map(|entry| entry.path().join("ebin")).filter(|library| library.is_dir()).collect())
 }
 
 /// Runs a command, and returns the last line of its output as a path.
-async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, String> {
+async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, SetupError> {
     let mut request = launch::beside(&command, options);
     // Do not run in the peer's own directory, because a version manager finds the user's project from the working
     // directory.
@@ -71,7 +72,7 @@ async fn ask_path(command: Exec, options: &Resolved) -> Result<PathBuf, String> 
 }
 
 /// Runs a shell script in the environment of `node`, and returns the variables that the script changes.
-pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(String, OsString)>, String> {
+pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(String, OsString)>, SetupError> {
     const SOURCE: &str = r#"REL_VSN_DIR=${0%/*}; . "$0" >&2; exec /usr/bin/env -0"#;
     let args = vec!["-ec".into(), SOURCE.into(), script.into(), "start".into()];
     let printed = run(SpawnRequest { program: "/bin/sh".into(), args, ..node.clone() }, script).await?;
@@ -84,8 +85,8 @@ pub(super) async fn exported(script: &Path, node: &SpawnRequest) -> Result<Vec<(
 }
 
 /// Runs a command and returns its standard output. Error messages refer to the command as `name`.
-async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, String> {
-    let failed = |why: String| format!("`{}` failed: {why}", name.display());
+async fn run(request: SpawnRequest, name: &Path) -> Result<Vec<u8>, SetupError> {
+    let failed = |why| SetupError::Tool { program: name.to_owned(), why };
     let spawned = client::spawn(SpawnRequest { output: Output::Separate, ..request }, None).await;
     let Spawned { process, stdin, frames, console } = spawned.map_err(|error| failed(error.to_string()))?;
     drop(stdin);

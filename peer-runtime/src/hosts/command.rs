@@ -8,6 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use peer_node::api::ip;
+use peer_node::diag::error::Error;
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -40,7 +41,7 @@ pub(crate) struct Executable<'a> {
 
 /// Fails if the user's arguments for the launcher, such as `docker` or `srun`, contain a flag that this library cannot
 /// support.
-pub(super) fn check(host: &Host) -> Result<(), String> {
+pub(super) fn check(host: &Host) -> Result<(), Error> {
     match host.launcher {
         Launcher::Container(..) => container::check(host),
         Launcher::Srun => slurm::check(host),

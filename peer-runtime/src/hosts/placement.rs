@@ -96,12 +96,12 @@ pub(crate) fn place(options: &mut StartOptions) -> Result<(), Error> {
         options.on = Some(host.in_place_of(options.on.as_ref().unwrap_or(&Host::placed())));
     }
     options.on = options.on.take().filter(|host| !matches!(host.launcher, Launcher::Here | Launcher::Placed));
-    peer_ip::of_peer(options).map_err(Error::bad_option)?;
+    peer_ip::of_peer(options)?;
     ip::of_variable().map_err(|error| Error::bad_option(error.to_string()))?;
     #[cfg(hosts)]
     if let Some(host) = &options.on {
         Host::timeout_of_variable().map_err(Error::bad_option)?;
-        super::command::check(host).map_err(|problem| Error::option("on", host, problem))?;
+        super::command::check(host)?;
     }
     Ok(())
 }

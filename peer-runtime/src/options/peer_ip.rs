@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use peer_node::api::ip::{LOOPBACK, VARIABLE, parse};
+use peer_node::diag::error::Error;
 
 use super::{EnvValue, StartOptions};
 
@@ -16,10 +17,11 @@ pub(crate) struct HostAddress {
 
 /// Returns the peer's IP address if its options determine it. That is the case if the option `env` sets or removes
 /// `PEER_IP`, or if the peer is in a test network.
-pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, String> {
+pub(crate) fn of_peer(options: &StartOptions) -> Result<Option<IpAddr>, Error> {
     let value = options.env.iter().rev().find(|(name, _)| name == VARIABLE).map(|(_, value)| match value {
-        EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy())
-            .map_err(|valid| format!("{VARIABLE} in the option `env` is {text:?}; set it to {valid}")),
+        EnvValue::Set(text) if !text.is_empty() => parse(&text.to_string_lossy()).map_err(|valid| {
+            Error::bad_option(format!("{VARIABLE} in the option `env` is {text:?}; set it to {valid}"))
+        }),
         _ => Ok(LOOPBACK),
     });
     value.or_else(|| Some(Ok(options.endpoint()?.ip()))).transpose()

@@ -94,7 +94,7 @@ fn same_switches(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
 }
 
 fn same_address(new: &StartOptions, now: &StartOptions) -> Result<(), Error> {
-    if peer_ip::of_peer(new).map_err(Error::bad_option)? == peer_ip::of_peer(now).map_err(Error::bad_option)? {
+    if peer_ip::of_peer(new)? == peer_ip::of_peer(now)? {
         return Ok(());
     }
     Err(cannot_change("env", ip::VARIABLE, "a restart cannot change the address of the peer"))

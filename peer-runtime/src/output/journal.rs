@@ -7,11 +7,11 @@
 //! It is the only store of output: the test's readers, the last lines in an error and the report all read it.
 
 use std::fs::{self, File};
+use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fmt, io};
 
 use peer_base::util::name;
 use rustix::process::{Resource, getrlimit};
@@ -46,14 +46,9 @@ pub(crate) enum Source {
 }
 
 /// Why a part of the output is missing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("a part of its output is lost: {0}")]
 pub(crate) struct Loss(Arc<str>);
-
-impl fmt::Display for Loss {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "a part of its output is lost: {}", self.0)
-    }
-}
 
 /// A run of consecutive records in memory.
 #[derive(Debug, Default)]

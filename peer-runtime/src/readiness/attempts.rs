@@ -235,7 +235,7 @@ impl Attempts {
         Some((expected, advice))
     }
 
-    fn not_connected(&self, error: String) -> ReadyStatus {
+    fn not_connected(&self, error: io::Error) -> ReadyStatus {
         ReadyStatus::NotYet(Miss { advice: self.elsewhere.get().cloned(), ..refusal(error) })
     }
 

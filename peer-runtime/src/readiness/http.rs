@@ -14,7 +14,7 @@ use crate::options::{Endpoint, HttpRequest, Server};
 
 /// Tries each address of the server in turn, and returns the first connection that succeeds. The error describes why
 /// connecting failed.
-pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> Result<(SocketAddr, TcpStream), String> {
+pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> io::Result<(SocketAddr, TcpStream)> {
     let addresses: Vec<SocketAddr> = match &request.server {
         Server::Localhost => {
             vec![(Ipv4Addr::LOCALHOST, request.port).into(), (Ipv6Addr::LOCALHOST, request.port).into()]
@@ -22,7 +22,7 @@ pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> Re
         Server::Ip(ip) => vec![(*ip, request.port).into()],
         Server::Name(name) => {
             let found = tokio::net::lookup_host((&**name, request.port)).await;
-            found.map_err(|error| format!("cannot resolve `{name}`: {error}"))?.collect()
+            found.map_err(|error| io::Error::new(error.kind(), format!("cannot resolve `{name}`: {error}")))?.collect()
         }
     };
     let mut first_error = None;
@@ -32,12 +32,12 @@ pub(super) async fn connect(from: Option<Endpoint>, request: &HttpRequest) -> Re
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
-    Err(first_error.unwrap_or_else(|| "its host has no address".to_owned()))
+    Err(first_error.unwrap_or_else(|| io::Error::other("its host has no address")))
 }
 
 /// Sends the request, and reads the status of the response. The outer error describes how the connection ended without
 /// a reply.
-pub(super) async fn get(stream: TcpStream, request: &HttpRequest) -> Result<Result<HttpStatus, NoStatus>, String> {
+pub(super) async fn get(stream: TcpStream, request: &HttpRequest) -> io::Result<Result<HttpStatus, NoStatus>> {
     let reply = exchange(&stream, request.text.as_bytes()).await?;
     if reply.is_ok() {
         io_thread::spawn(async move { drop(io_thread::within(Deadline::after(ANSWER), drain(&stream)).await) });
@@ -46,18 +46,18 @@ pub(super) async fn get(stream: TcpStream, request: &HttpRequest) -> Result<Resu
 }
 
 /// Sends `bytes`, and reads the reply until it has a status or cannot have one. The outer error is as for [`get`].
-pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> Result<Result<HttpStatus, NoStatus>, String> {
-    write(stream, bytes).await.map_err(|error| error.to_string())?;
+pub(super) async fn exchange(stream: &TcpStream, bytes: &[u8]) -> io::Result<Result<HttpStatus, NoStatus>> {
+    write(stream, bytes).await?;
     let mut received = Vec::new();
     loop {
-        let is_closed = read(stream, &mut received).await.map_err(|error| error.to_string())? == 0;
+        let is_closed = read(stream, &mut received).await? == 0;
         if is_closed {
             // Treat the bytes received so far as a complete line.
             received.push(b'\n');
         }
         match response::status(&received).transpose() {
             Some(reply) => return Ok(reply),
-            None if is_closed => return Err("the server closed the connection without a status".to_owned()),
+            None if is_closed => return Err(io::Error::other("the server closed the connection without a status")),
             None => {}
         }
     }

@@ -14,11 +14,11 @@ use crate::faults::table;
 use crate::options::Endpoint;
 
 /// Connects to the listener at `at`. The error describes why connecting failed.
-pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<TcpStream, String> {
+pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> io::Result<TcpStream> {
     let connected = async { if from.is_some() { table::connect_from(from, at).await } else { connect_here(at).await } };
     match io_thread::within(Deadline::after(ANSWER), connected).await {
-        None => Err(format!("no answer within {}", display(ANSWER))),
-        Some(Err(error)) => Err(error.to_string()),
+        None => Err(io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {}", display(ANSWER)))),
+        Some(Err(error)) => Err(error),
         Some(Ok(stream)) => {
             // Detect a self-connection: the kernel may choose the target port as the source port, and the socket then
             // connects to itself.
@@ -28,7 +28,7 @@ pub(super) async fn connect(from: Option<Endpoint>, at: SocketAddr) -> Result<Tc
                 // A linger time of zero frees the port as soon as the socket is closed. If this call fails, the peer
                 // will find its port in use.
                 let _ = SockRef::from(&stream).set_linger(Some(Duration::ZERO));
-                return Err("nothing listens there".to_owned());
+                return Err(io::Error::new(io::ErrorKind::ConnectionRefused, "nothing listens there"));
             }
             Ok(stream)
         }

@@ -1,6 +1,6 @@
 //! Reads a release built by `mix` or `rebar3`, in the same way as the release's start script does.
 //!
-//! The node is started without that script, which would choose the node's name and start EPMD. `origin/erlang/setup`
+//! The node is started without that script, which would choose the node's name and start EPMD. `erlang/setup.rs`
 //! gives each node its own copies of the configuration files.
 
 use std::collections::BTreeSet;
@@ -12,6 +12,7 @@ use peer_node::distribution::flags::{self, Flag};
 use peer_node::term::{Atom, Term};
 
 use super::variables::variable;
+use crate::erlang::error::SetupError;
 use crate::options::EnvValue;
 
 /// The `erl` flags that are removed from a release's configuration, because the test itself names, connects and
@@ -55,25 +56,23 @@ pub(crate) struct Release {
     pub(crate) erl: Option<PathBuf>,
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    fs::read(path).map_err(|error| format!("cannot read `{}`: {error}", path.display()))
+fn read(path: &Path) -> Result<Vec<u8>, SetupError> {
+    fs::read(path).map_err(|error| SetupError::Read(path.to_owned(), error))
 }
 
 impl Release {
-    pub(super) fn read(root: PathBuf) -> Result<Self, String> {
+    pub(super) fn read(root: PathBuf) -> Result<Self, SetupError> {
         let path = root.join("releases/start_erl.data");
-        let found = read(&path).map_err(|problem| {
-            format!("the path is not the directory of a release that `mix` or `rebar3` built: {problem}")
-        })?;
+        let found = read(&path).map_err(|problem| SetupError::NoRelease(Box::new(problem)))?;
         let found = String::from_utf8_lossy(&found);
         let mut versions = found.split_whitespace();
         let (Some(emulator), Some(version)) = (versions.next(), versions.next()) else {
-            return Err(format!("`{}` must contain the ERTS version and the release version", path.display()));
+            return Err(SetupError::NoVersions(path));
         };
         let path = root.join(format!("releases/{version}/start.boot"));
         let script = Term::from_binary(&read(&path)?).and_then(|script| script.get());
         let (_, (name, _), steps): (Atom, (String, Term), _) =
-            script.map_err(|problem| format!("`{}` is not a valid boot script: {problem}", path.display()))?;
+            script.map_err(|problem| SetupError::BootScript(path, problem))?;
         let erl = Some(root.join(format!("erts-{emulator}/bin/erl"))).filter(|erl| erl.exists());
         Ok(Self { root, name, version: version.to_owned(), steps, erl })
     }
@@ -126,7 +125,7 @@ impl Release {
     }
 
     /// The content of `sys.config`.
-    pub(crate) fn config(&self, env: &[(OsString, EnvValue)]) -> Result<Option<Vec<u8>>, String> {
+    pub(crate) fn config(&self, env: &[(OsString, EnvValue)]) -> Result<Option<Vec<u8>>, SetupError> {
         let of_mix = variable(env, "RELEASE_SYS_CONFIG").map(|path| OsString::from_iter([path, ".config".into()]));
         self.content("sys.config", of_mix.or_else(|| variable(env, "RELX_CONFIG_PATH")), env)
     }
@@ -139,14 +138,14 @@ impl Release {
         mut all: Vec<Flag>,
         given: &[Flag],
         env: &[(OsString, EnvValue)],
-    ) -> Result<String, String> {
+    ) -> Result<String, SetupError> {
         let path = variable(env, "RELEASE_VM_ARGS").or_else(|| variable(env, "VMARGS_PATH"));
         let text = self.content("vm.args", path, env)?.unwrap_or_default();
-        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args").map_err(|error| error.to_string())?);
+        all.extend(flags::parse(&String::from_utf8_lossy(&text), "vm.args")?);
         for path in all.iter_mut().filter(|flag| flag.name == "-args_file").flat_map(|flag| &mut flag.values) {
             *path = self.root.join(&path).to_string_lossy().into_owned();
         }
-        let mut all = flags::expand(all).map_err(|error| error.to_string())?;
+        let mut all = flags::expand(all)?;
         all.retain(|flag| !REPLACED.contains(&&*flag.name));
         let is_replaced = |pair: &[String]| pair.first().is_some_and(|key| REPLACED_KEYS.contains(&&**key));
         all.retain(|flag| flag.name != "-env" || !is_replaced(&flag.values));
@@ -175,7 +174,7 @@ impl Release {
         name: &str,
         chosen: Option<OsString>,
         env: &[(OsString, EnvValue)],
-    ) -> Result<Option<Vec<u8>>, String> {
+    ) -> Result<Option<Vec<u8>>, SetupError> {
         let path = chosen.as_ref().map_or_else(|| self.file(name), PathBuf::from);
         let template = PathBuf::from(OsString::from_iter([path.as_os_str(), ".src".as_ref()]));
         let filled = |path| read(path).map(|text| Some(substitute(&String::from_utf8_lossy(&text), env).into_bytes()));

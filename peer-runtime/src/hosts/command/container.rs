@@ -6,13 +6,15 @@
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
+use peer_node::diag::error::Error;
+
 use super::flags;
 use crate::hosts::wire::{PORTABLE_RELAY, SPARE_DIRECTORY};
 use crate::options::Host;
 use crate::os;
 use crate::os::loader::{EXECUTABLE, LOADER, PORTABLE};
 
-pub(super) fn check(host: &Host) -> Result<(), String> {
+pub(super) fn check(host: &Host) -> Result<(), Error> {
     flags::refuse(host, &["--entrypoint"], "the options `program` and `exec` choose what runs in the container")?;
     flags::refuse(
         host,

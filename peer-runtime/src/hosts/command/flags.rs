@@ -1,5 +1,7 @@
 //! Finds flags in the user's arguments for a launcher.
 
+use peer_node::diag::error::Error;
+
 use crate::options::Host;
 
 /// Returns the values of the flags with any of these names, in the forms `--name=V`, `--name V`, `-nV` and `-n V`. For
@@ -18,6 +20,9 @@ pub(super) fn has(host: &Host, names: &[&str]) -> bool {
 }
 
 /// Returns an error that names the flag if the user's arguments contain any of these flags.
-pub(super) fn refuse(host: &Host, names: &[&str], why: &str) -> Result<(), String> {
-    names.iter().find(|name| has(host, &[name])).map_or(Ok(()), |name| Err(format!("remove `{name}`: {why}")))
+pub(super) fn refuse(host: &Host, names: &[&str], why: &str) -> Result<(), Error> {
+    names
+        .iter()
+        .find(|name| has(host, &[name]))
+        .map_or(Ok(()), |name| Err(Error::option("on", host, format!("remove `{name}`: {why}"))))
 }

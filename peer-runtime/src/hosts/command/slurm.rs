@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use peer_node::diag::error::Error;
+
 use super::flags;
 use crate::options::Host;
 
@@ -9,7 +11,7 @@ use crate::options::Host;
 /// the job.
 pub(super) const UNSET: [&str; 4] = ["SLURM_LABELIO", "SLURM_STDINMODE", "SLURM_STDOUTMODE", "SLURM_STDERRMODE"];
 
-pub(super) fn check(host: &Host) -> Result<(), String> {
+pub(super) fn check(host: &Host) -> Result<(), Error> {
     for names in [["--ntasks", "-n"], ["--nodes", "-N"]] {
         if flags::values(host, &names).iter().any(|count| !matches!(*count, "1" | "1-1")) {
             flags::refuse(
