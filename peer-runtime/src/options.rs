@@ -168,6 +168,8 @@ impl StartOptions {
 
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
     ///
+    /// To expect a crash, await [`Peer::gone`](crate::Peer::gone) instead.
+    ///
     /// By default, a test fails if a linked peer crashed and the test did not notice. Setting `peer_down` to any value,
     /// even `Stop`, replaces that check for this peer: with `Stop` or `Continue`, such a crash is only a warning. To
     /// keep the check, also set [`crashes`](Self::crashes).
@@ -230,6 +232,8 @@ impl StartOptions {
     /// | never calls `started()` | after the time that [`wait_boot`](Self::wait_boot) sets |
     ///
     /// A script or a wrapper command may start a node later, so the limit of 1 s does not apply to it.
+    ///
+    /// To run a Rust node on another host, prefer [`on`](Self::on) to a prefix such as `ssh`.
     ///
     /// ```standalone_crate
     /// use peer::prelude::*;
@@ -297,6 +301,8 @@ impl StartOptions {
     /// arguments. Like a node, the program is linked to the scope, and has a console, a state and an exit status. It
     /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
     /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
+    ///
+    /// To run a tool to its end and get its output, use [`run`](crate::run).
     ///
     /// A name that is not in `PATH` is also looked up in the `sbin` directories, unless the options change `PATH`.
     ///

@@ -2,6 +2,19 @@
 //! of the nodes, and an HTML page that shows them all.
 //!
 //! The path of a bundle is `<target>/peer-dumps/<run>/<executable>/<test>`.
+//!
+//! | content | limit |
+//! |---|---|
+//! | output | the last 4 MiB |
+//! | output of the test itself | the last 1 MiB; the first 16 KiB of a line |
+//! | attempts of `eventually` | the last 500 series of equal results; the first 1 KiB of a result |
+//! | calls, casts and barriers | the last 2,000 of each node; of many calls at the same time, only some |
+//! | all files | 1,000 files, 64 MiB and 2 s; logs come first, then other text, then binary data; small files before large ones |
+//! | one file | 16 MiB; of a longer text its end, of an Erlang crash dump its beginning, of other files nothing |
+//! | a run | after 1 GiB of files, 1 MiB for each further bundle; copies leave 32 MiB of the disk free |
+//! | from another host | the directory of each node, into `host-files/`: 4 MiB of a node, and 1 MiB of a file |
+//! | never copied | sockets, links, files behind a prefix such as `exec: ("ssh", ..)` |
+//! | taken for secrets | PEM private keys, `kubeconfig`, `.env`, `.ssh`, `.git` and the like; the cookie and the configuration of an Erlang release |
 
 pub(crate) mod campaign;
 mod contents;

@@ -10,6 +10,18 @@
 //!
 //! A linked peer outlives a plain test that has left a handle to it, for example in a static, and a line says so. The
 //! linked peer of a `#[peer_test]` always ends with its test.
+//!
+//! # What a report lacks
+//! - After a failure that is neither a panic nor a `Failure`, the capture may lack the peers' last lines, which are in
+//!   a file beside the bundles. In a process with one test, it also gets a report and a bundle, usually without stacks.
+//! - What the test prints in a `Drop` follows the report of its panic. Under nextest, so do its warnings and the
+//!   headline.
+//! - After a panic that the test's thread catches, the peers' output goes only to the bundle, until that thread next
+//!   starts a peer or asks for a port.
+//! - A report lacks a server that another running test has started, if it came from `ct_peer!`, or if the failed test
+//!   has a peer with the same label. The starting test takes all lines of that server as its own. Other reports list
+//!   the server even if their tests did not use it, and may show its lines at 0 s.
+//! - The report of a test that nextest terminates needs the feature `harness`.
 
 pub(super) mod ended;
 mod evidence;

@@ -59,6 +59,15 @@ use crate::faults::clock::{ClockDevice, Passage};
 /// program, to an executable that is not readable, in a time namespace, and under a debugger or `strace`. A process that
 /// is not dumpable misses the clock in its wall-clock deadlines and in the programs that it starts. The error repeats
 /// until the peer restarts, and the test also warns.
+///
+/// # Limits
+/// - A skip misses the remaining time that an interrupted `nanosleep` stores in a second variable. Where the vDSO
+///   cannot read the machine's clock source, a direct system call returns the true monotonic time.
+/// - If a process cannot stay traced, a signal handler without `SA_RESTART` can, rarely, make `execve`, `sigaction` or
+///   a call for a timer or the time fail with `EINTR`.
+/// - A signal with `SA_RESTART` that arrives in the first microseconds of a timed wait does not end that wait.
+/// - Where `pidfd_getfd` is refused, a timerfd does not follow, and the time-out of a socket gets no warning.
+/// - The clock does not follow a jump or a suspension of the machine itself.
 #[derive(Clone, Debug)]
 pub struct Clock(pub(crate) Peer);
 

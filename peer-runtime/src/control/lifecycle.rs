@@ -167,6 +167,8 @@ impl Peer {
     /// After `Int`, `Quit` or `Term`, it also holds for exit status 0. If the process catches the signal and exits with
     /// another status, as a Go program does after `Quit`, that is a crash: await `gone` to expect it.
     ///
+    /// To end a peer, use [`stop`](Self::stop) or [`kill`](Self::kill), which wait until it is gone.
+    ///
     /// # Errors
     /// `is_noproc` if the peer is already down; `is_bad_option` if the option `exec` starts the peer over `ssh` or in a
     /// container.

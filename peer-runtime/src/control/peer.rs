@@ -101,6 +101,8 @@ impl Peer {
     /// `Vec<u8>` is encoded separately, whereas [`call`](Self::call) copies it as a whole, also inside other types.
     /// Mark a large `Vec<u8>` with the crate `serde_bytes`.
     ///
+    /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler checks.
+    ///
     /// # Errors
     /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
     /// shows the signatures of both the caller and the function. Arguments are encoded as MessagePack, which does not
@@ -426,6 +428,8 @@ impl Peer {
     /// Waits for the next line that the peer prints, and consumes it. Each line is returned only once, even across
     /// clones of this handle. Waits 5 s, unless [`LineWait::timeout`] sets another limit. See [`output`](Self::output)
     /// for how much output is kept.
+    ///
+    /// To wait for a certain line, use [`wait_for_line`](Self::wait_for_line).
     ///
     /// # Errors
     /// The same as [`wait_for_line`](Self::wait_for_line).

@@ -148,6 +148,8 @@ impl Erlang {
     /// Do not confuse this method with [`StartOptions::release`](crate::StartOptions::release), which selects a version
     /// of OTP.
     ///
+    /// A release with `reboot_system_after_config` needs standard I/O as its connection.
+    ///
     /// # Configuration
     ///
     /// The node gets its configuration as from the start script of the release:

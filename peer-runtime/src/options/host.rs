@@ -99,6 +99,9 @@ const TIMEOUT: &str = "PEER_HOST_TIMEOUT";
 /// A container, pod or job that `peer` cannot remove counts as a leak of its test, so `leaks = "fail"` fails the test.
 /// The note about the leak has the error and the command to run. If the test has already ended or was killed, the note
 /// goes to the standard error of the test executable.
+///
+/// A pod or a paused container also stays if its cleanup script gets SIGKILL. So does a Slurm job with your own
+/// `--job-name`, if `srun` gets SIGKILL.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[must_use = "a host has no effect until it is passed to the option `on` of a peer"]
 pub struct Host {

@@ -25,8 +25,12 @@ pub enum WaitBoot {
     For(Duration),
     /// The start returns at once. The receiver gets a notice when the peer has started, or when its boot has failed.
     /// The boot times out after 15 s.
+    ///
+    /// Unless the test must act during the boot, use [`For`](Self::For).
     Notify(BootNotify),
     /// The start returns at once, without a notice.
+    ///
+    /// Unless the test must act during the boot, use [`For`](Self::For).
     No,
 }
 
@@ -73,6 +77,8 @@ pub struct BootNotice {
 }
 
 /// A receiver of [`BootNotice`]s.
+///
+/// Most tests simply await the start, and set [`ready`](crate::StartOptions::ready) for a program.
 ///
 /// ```
 /// use peer::prelude::*;

@@ -36,6 +36,9 @@ pub(crate) use url::{HttpRequest, Server, Url};
 /// again for each write. Ports from [`free_port`](crate::free_port) and paths in
 /// [`own_dir`](crate::StartOptions::own_dir) rule that out.
 ///
+/// Prefer [`Line`](Self::Line) if the server prints a line once it serves; the other conditions are for servers that do
+/// not.
+///
 /// ```
 /// use peer::prelude::*;
 /// # #[tokio::main] async fn main() -> peer::Result {

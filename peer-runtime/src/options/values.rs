@@ -52,6 +52,8 @@ impl Connection {
 /// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does
 /// not fail the test.
 ///
+/// To expect a crash, await [`Peer::gone`](crate::Peer::gone) instead.
+///
 /// ```
 /// use peer::prelude::*;
 /// let options = StartOptions::new().peer_down(PeerDown::Continue);
@@ -202,7 +204,7 @@ pub enum Shutdown {
     /// time-out, either with status 0 or 143, or by SIGTERM. Otherwise the test fails, as it does after a crash. To let
     /// the test pass despite a failed stop, call [`exit_status`](crate::Peer::exit_status) after `stop`.
     ///
-    /// The peers that still run at the end of the test are stopped in the same way, all at once. A failed stop is then
+    /// The peers that still run at the end of the test are stopped in the same way. A failed stop is then
     /// only a [warning](crate::Warning::Stop), because the peer may depend on another one that has already ended.
     /// SIGSEGV, SIGBUS, SIGILL and SIGFPE still fail the test, and so does a death that the peer had announced before
     /// the stop.

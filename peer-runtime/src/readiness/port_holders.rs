@@ -2,6 +2,8 @@
 //!
 //! Tests that take turns on a fixed port release their lock when their function returns, which is before their peers
 //! stop. The holder is looked up before the spawn, because it may be gone by the time the start fails.
+//!
+//! A failed start names the server of another test only if both tests run in one process.
 
 use std::ffi::OsString;
 use std::sync::{Arc, Weak};

@@ -44,6 +44,10 @@ const RECORD_KEPT: Duration = Duration::from_secs(24 * 60 * 60);
 ///
 /// Pass the result to the option `program` or `exec`.
 ///
+/// The features of the run are read from the command line of cargo or nextest, whose `--config` is not passed on. If
+/// that process is not visible, only the features of the tested package are known, and in an archive they are not
+/// checked. Before cargo 1.91, the build compiles the dependencies a second time.
+///
 /// # Errors
 /// Fails with the compiler's messages if the build fails. Where no build is possible, fails if the executable does
 /// not exist, or if there are arguments for cargo.

@@ -97,6 +97,8 @@ impl Nodes {
     }
 
     /// Like [`try_call_all`](Self::try_call_all), but with the given timeout instead of 5 s.
+    ///
+    /// Most tests need only [`call_all`](Self::call_all).
     pub async fn try_call_all_within<F, A, M>(
         &self,
         timeout: Duration,

@@ -250,6 +250,8 @@ impl Fault {
     /// started. After `end`, the nemesis restarts a node that is still down. For any other fault,
     /// [`run`](super::Nemesis::run) fails.
     ///
+    /// Outside a nemesis, expect an exit with [`Peer::gone`].
+    ///
     /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has
     /// returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
     ///

@@ -143,6 +143,13 @@ use crate::switched::session::NetworkSession;
 ///
 /// The report calls a node by its label, or else by its host name, such as `n2`. `network.txt` in the bundle has only
 /// host names. `network.pcapng` has the first 256 bytes of the last 10,000 packets.
+///
+/// # Limits
+/// - In Docker, `/sys/class/net` shows the container's interfaces. Where `/proc/sys` is read-only, one address can make
+///   about 28,000 connections a minute to one port.
+/// - A daemon among the test's children cannot connect after the test process has ended.
+/// - Do not close a duplicate of a socket while another thread first connects it. In a child with over 256 descriptors,
+///   a duplicate may stay outside the network. With 10,000 descriptors, a `connect` takes milliseconds.
 #[derive(Clone)]
 pub struct Net {
     scope: Scope,

@@ -1,4 +1,6 @@
 //! Chooses the one process of a run that prints a line.
+//!
+//! So the line about an unused variable speaks only for the first test process that ends.
 
 use std::{fs, io};
 

@@ -20,6 +20,8 @@
 //! | calls that cannot be resumed | An ignored signal interrupts `io_uring_enter` with a time-out, and a blocking `writev`, `sendmsg`, `recvmsg` or `sendfile` that has transferred a part. Where `pidfd_getfd` is missing or refused, it starts the time-out of a socket again. On aarch64, it interrupts `epoll_wait`, `sigtimedwait` and socket calls with a time-out. Tracing ends at the first such call. |
 //! | `wait` or `waitpid(-1)` in the test process | The call can return a thread of a traced peer. That thread then stands still for up to 50 ms, or a second if the peer was idle, and tracing ends. |
 //! | SIGURG in the test process | If the test replaces the handler with one that has `SA_RESTART`, resumed calls miss their time-outs. |
+//!
+//! An ignored signal that arrives while another thread starts can also cause `EINTR` or a partial transfer.
 
 mod alarm;
 mod blocking;

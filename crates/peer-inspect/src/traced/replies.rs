@@ -1,4 +1,7 @@
 //! Estimates how many requests the nodes have answered, and when. `peer` does not see the content of a connection.
+//!
+//! On an overloaded machine, a reply on a closed connection can seem older than it is. A report may then blame a panic
+//! that the server survived just before that reply.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Instant;

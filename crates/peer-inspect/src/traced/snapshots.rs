@@ -19,6 +19,10 @@
 //! | `PEER_TRACE=0` for the run | no connection is watched, and no heap is copied |
 //! | `PEER_TRACE=0` in the `env` of a peer | its heap is not copied |
 //! | `PEER_TRACE=1` | a heap is copied 300 ms after the last request, also if that looks answered; the limits of 64 and 128 MiB apply |
+//!
+//! A report needs two copies from before the client gave up. No heap is copied within 512 MiB of `ulimit -d` or `ulimit
+//! -v`. The counters can miss a request that hangs behind `100 Continue`, as the first one over TLS, or beside answered
+//! ones on its connection.
 
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;

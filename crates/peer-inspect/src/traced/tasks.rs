@@ -7,6 +7,9 @@
 //! Tokio's own task dump is not an option, because it needs an unstable build flag and code in the server. The process
 //! keeps running while its heap is scanned. That is sufficient, because a stuck task does not change, and a task that
 //! changes within `timeouts::PROGRESS` is not stuck.
+//!
+//! A scan takes at most 6 s (2 s after an interrupt), and reads at most 50,000 tasks of a node. The tasks in a copy of
+//! the heap may take as long again. An optimized build may hide the future of `main`.
 
 mod awaits;
 mod entries;

@@ -10,6 +10,10 @@
 //! | whose port or address a number is | a port or an address of exactly one node, in the failure or in a logged message |
 //!
 //! `pressure`, `sessions` and `logs` describe the other facts. `summary.json` has all readings of each node, notable or not.
+//!
+//! If a server closes its sockets before it exits, its exit may be listed here and not as the cause. The line of an
+//! exit quotes the last output, which for Elixir is not the exception. A harmless warning that first appears after the
+//! set-up can begin a report.
 
 mod addresses;
 mod faults;

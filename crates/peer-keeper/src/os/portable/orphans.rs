@@ -1,5 +1,9 @@
 //! Finds the descendants of peers by scanning all processes. A descendant is either in the peer's session, or has the
 //! peer's tag in its environment. The scan is needed because this back end has no child subreaper.
+//!
+//! A descendant survives if it leaves the peer's session and also loses the variable `PEER_TAGS`, which macOS hides in
+//! some system programs. A program that forks all the time may survive, too. So do all programs if the origin and the
+//! keeper are killed together.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
