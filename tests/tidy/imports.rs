@@ -12,17 +12,8 @@ type Order = &'static [&'static [&'static str]];
 const ORDERED: [(&str, Order); 3] =
     [("crates/peer-base/src/", LAYERS), ("peer-node/src/", LAYERS), ("peer-runtime/src/", SUBJECTS)];
 
-const LAYERS: Order = &[
-    &["util"],
-    &["os"],
-    &["term"],
-    &["diag"],
-    &["distribution"],
-    &["api"],
-    &["protocol"],
-    &["node"],
-    &["hook", "private", "fuzz"],
-];
+const LAYERS: Order =
+    &[&["util"], &["os"], &["term"], &["diag"], &["distribution"], &["api"], &["protocol"], &["node"], &["private"]];
 
 const SUBJECTS: Order = &[
     &["util"],
@@ -37,7 +28,7 @@ const SUBJECTS: Order = &[
     &["snapshot"],
     &["control"],
     &["scope"],
-    &["hook", "private", "public", "fuzz"],
+    &["hook", "fuzz"],
 ];
 
 /// A source location where one module names another.

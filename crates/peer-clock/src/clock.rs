@@ -8,11 +8,13 @@ use std::time::{Duration, SystemTime};
 use peer_report::facts::clock_fault::ClockFault;
 use peer_seccomp::{Filter, Service};
 
+use crate::deadlines::open_timers;
 use crate::formula::{Formula, nanos};
+use crate::interception::service;
 use crate::interface::{FirstExec, Injected, Observer, Refusal, Witness};
 use crate::os::time;
 use crate::state::Shared;
-use crate::{escapes, open_timers, service, skip};
+use crate::{escapes, skip};
 
 pub struct Clock(Arc<Shared>);
 

@@ -16,25 +16,19 @@
 //! Use this crate only through `peer`: its own interface changes without notice.
 #![allow(missing_docs, missing_debug_implementations, reason = "only the other crates of `peer` use these items")]
 
-#[cfg(clocks)]
-mod calls;
 #[cfg_attr(not(clocks), path = "none.rs")]
 mod clock;
 #[cfg(clocks)]
-mod edits;
+mod deadlines;
 #[cfg(clocks)]
 mod errand;
 #[cfg(clocks)]
 mod escapes;
 #[cfg(clocks)]
-mod exec;
-#[cfg(clocks)]
 mod formula;
+#[cfg(clocks)]
+mod interception;
 mod interface;
-#[cfg(clocks)]
-mod members;
-#[cfg(clocks)]
-mod open_timers;
 #[cfg(clocks)]
 mod os;
 #[cfg(clocks)]
@@ -44,20 +38,10 @@ mod readers;
 #[cfg(clocks)]
 mod rest;
 #[cfg(clocks)]
-mod service;
-#[cfg(clocks)]
 mod skip;
 #[cfg(clocks)]
 mod state;
-#[cfg(clocks)]
-mod timeouts;
-#[cfg(clocks)]
-mod timers;
-#[cfg(clocks)]
-mod unskipped;
 pub mod vdso;
-#[cfg(clocks)]
-mod waits;
 
 pub use clock::Clock;
 pub use interface::{Escape, Event, FirstExec, Injected, Observer, Refusal, Witness};

@@ -10,8 +10,8 @@ use std::time::Duration;
 use peer_base::os::processes;
 use peer_base::os::procfs::{Proc, RunState};
 
+use crate::deadlines::members::{Processes, blocked_call};
 use crate::formula::SECOND;
-use crate::members::{Processes, blocked_call};
 use crate::os::time;
 use crate::state::Shared;
 

@@ -7,14 +7,14 @@ use peer_base::util::timeouts::STOP_POLL;
 use peer_inspect::copy_descriptor;
 use peer_report::facts::clock_fault::ClockFault;
 
+use crate::deadlines::open_timers::{self, Kind, OpenTimer};
+use crate::deadlines::unskipped;
 use crate::formula::{SECOND, nanos};
 use crate::interface::{Injected, Refusal, Witness};
-use crate::open_timers::{self, Kind, OpenTimer};
 use crate::os::time;
 use crate::pace::Pace;
 use crate::rest::{Node, PATIENCE, freeze_at_rest};
 use crate::state::Shared;
-use crate::unskipped;
 
 /// After this time, data that a node has sent is taken to need no reply.
 const REPLY: i64 = SECOND / 10;

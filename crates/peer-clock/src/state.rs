@@ -9,18 +9,18 @@ use peer_base::util::mutex::Mutex;
 use peer_base::util::threads;
 use peer_seccomp::Listener;
 
+use crate::deadlines::members::Members;
+use crate::deadlines::timeouts::Limit;
+use crate::deadlines::timers::Timers;
+use crate::deadlines::unskipped::Alarms;
+use crate::deadlines::waits::{Need, Wait};
 use crate::errand::Errands;
 use crate::escapes;
 use crate::formula::Formula;
 use crate::interface::{Injected, Observer};
-use crate::members::Members;
 use crate::os::page::Pages;
 use crate::os::time;
 use crate::readers::Readers;
-use crate::timeouts::Limit;
-use crate::timers::Timers;
-use crate::unskipped::Alarms;
-use crate::waits::{Need, Wait};
 
 pub(crate) struct Shared {
     pub(crate) readers: Arc<Readers>,

@@ -1,11 +1,11 @@
 //! The fuzz targets for the decoders of faults. They follow the rules of the module `fuzz` of `peer-runtime`.
 
 mod files;
-mod packets;
+pub mod packets;
 #[cfg(test)]
 #[path = "../../../fuzz/bounded.rs"]
 mod tests;
-mod vdso;
+pub mod vdso;
 
 pub use files::{crash_states, histories, schedules};
 pub use packets::packets;

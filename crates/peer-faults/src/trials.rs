@@ -4,8 +4,8 @@
 //! `Trial`.
 
 mod agenda;
-mod attempt;
-mod campaign;
+pub(crate) mod attempt;
+pub(crate) mod campaign;
 mod cause;
 mod evidence;
 mod rerun;

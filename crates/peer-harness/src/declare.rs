@@ -11,7 +11,7 @@ mod rank;
 mod runtime;
 mod shared_function;
 mod status;
-mod synchronous;
+pub(crate) mod synchronous;
 mod test;
 
 pub(crate) use body::{BodyError, Content};

@@ -20,9 +20,11 @@ use peer_runtime::{hosts, os};
 use super::event::{EventSink, Note};
 use super::outcome::{Consequences, Ended};
 use super::plain_test::ended;
+use super::report;
 use super::run::shared::uses;
 use super::run::shared::wire::Checked;
-use super::{report, runner, running};
+use crate::context::runner;
+use crate::event::running;
 
 /// The exit status of a failed run. Libtest uses the same.
 pub(super) const FAILED: u8 = 101;

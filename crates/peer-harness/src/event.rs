@@ -13,6 +13,8 @@ use peer_runtime::scope::{Scope, Show};
 
 use super::outcome::Finished;
 
+pub(crate) mod running;
+
 /// The maximum number of bytes of output that may be queued for display. Further lines are dropped, so that a stuck
 /// reader cannot block a test.
 const OUTPUT_QUEUE: usize = 16 << 20;

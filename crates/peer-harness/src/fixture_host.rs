@@ -24,8 +24,8 @@ use peer_runtime::scope;
 
 use super::declare::{Hook, SharedFunction};
 use super::run::shared::{uses, wire};
-use super::settings::Settings;
 use super::{ending, report};
+use crate::context::settings::Settings;
 
 /// Never returns if the arguments make this process a host. Runs before `main`.
 pub(crate) fn serve_if_asked(start: &os::Start, args: &[OsString]) {

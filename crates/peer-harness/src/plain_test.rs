@@ -43,12 +43,13 @@ use peer_runtime::process::client;
 use peer_runtime::scope::{self, Scope, Threads};
 use peer_runtime::state::loan::Loan;
 
-use super::concurrent::{self, Presence};
 use super::declare::{BodyError, TESTS};
 use super::event::Note;
 use super::run::shared::uses;
-use super::selection::TestFilter;
-use super::{ending, outcome, report, runner};
+use super::{ending, outcome, report};
+use crate::context::concurrent::{self, Presence};
+use crate::context::runner;
+use crate::context::selection::TestFilter;
 
 pub(crate) use lineage::follow_threads;
 

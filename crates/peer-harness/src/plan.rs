@@ -3,7 +3,7 @@
 mod check;
 mod order;
 mod tree;
-mod weight;
+pub(crate) mod weight;
 
 pub(crate) use check::problems;
 pub(crate) use order::shuffled;

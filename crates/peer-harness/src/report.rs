@@ -10,22 +10,13 @@
 mod bundle;
 mod campaign;
 mod early_exit;
+mod formats;
 mod forwarded;
-#[cfg(feature = "harness")]
-mod human;
-#[cfg(feature = "harness")]
-mod json;
-#[cfg(feature = "junit")]
-mod junit;
 mod length;
 mod libtest;
-#[cfg(feature = "harness")]
-mod libtest_json;
 mod live;
 #[cfg(feature = "harness")]
 mod message;
-#[cfg(feature = "harness")]
-mod nextest;
 mod notes;
 mod plain;
 mod plain_test;

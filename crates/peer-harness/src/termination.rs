@@ -12,8 +12,9 @@ use peer_base::util::{setting, threads};
 use peer_runtime::os;
 use rustix::process::Signal;
 
+use crate::context::runner;
+use crate::report;
 use crate::run::Cancel;
-use crate::{report, runner};
 
 /// How many tests have started and are not reported yet.
 static UNREPORTED: Mutex<usize> = Mutex::new(0);

@@ -9,10 +9,11 @@ use peer_runtime::hosts;
 use peer_runtime::os::{self, processes};
 use peer_runtime::util::cargo;
 
+use crate::context::runner;
+use crate::context::selection::TestFilter;
 use crate::event::Note;
 use crate::run::nemesis::PEER_TRIALS;
-use crate::selection::TestFilter;
-use crate::{declare, report, runner};
+use crate::{declare, report};
 
 mod once;
 mod spelling;

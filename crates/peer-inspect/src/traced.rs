@@ -6,37 +6,20 @@
 mod actor;
 mod blocked;
 mod budget;
-mod chains;
-mod connections;
-mod exchange;
-mod findings;
+mod code;
 #[cfg(fuzzing)]
 pub mod garbage;
-mod graph;
 mod handler;
-mod holders;
-mod inspect;
-mod listing;
+mod hangs;
 mod memory;
-mod missing;
 mod module;
-mod movement;
-mod names;
 mod progress;
-mod prologue;
-mod replies;
-mod requests;
 mod sample;
 mod sampled;
-mod sections;
-mod signs;
-mod snapshots;
 mod sockets;
-mod symbols;
 mod tasks;
 mod thread;
-mod unanswered;
-mod units;
+mod traffic;
 mod unwind;
 
 use std::fmt;
@@ -44,9 +27,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-pub use blocked::BlockedStack;
-pub(crate) use handler::{Handler, InHandler, in_handler};
-use names::Lines;
 use peer_base::diag::crash_report::CrashReport;
 use peer_base::diag::hang::Hang;
 use peer_base::diag::node_id::NodeId;
@@ -54,18 +34,22 @@ use peer_base::diag::place;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::diag::trace::Trace;
 use peer_base::util::timeouts::{Deadline, STOPPED};
-use progress::Baseline;
-pub use replies::{count_replies, replies};
-pub use sample::Sample;
-use sampled::{Node, Sampled};
-pub use signs::may_hang;
-use thread::Thread;
-pub use unanswered::Watch;
 
 use super::view::{Functions, NodeStacks};
 use crate::os;
 use crate::os::crash_notice::CrashNotice;
 use crate::os::stack_copy::{ProcessCopy, ThreadSample};
+
+pub use blocked::BlockedStack;
+use code::names::Lines;
+pub(crate) use handler::{Handler, InHandler, in_handler};
+pub use hangs::signs::may_hang;
+use progress::Baseline;
+pub use sample::Sample;
+use sampled::{Node, Sampled};
+use thread::Thread;
+pub use traffic::replies::{count_replies, replies};
+pub use traffic::unanswered::Watch;
 
 /// How long the origin may spend reading the tasks of all nodes after a test fails. The tasks in heap copies may take
 /// as long again. After an interrupt only a third of it applies, so that both fit within the grace period.
@@ -89,7 +73,7 @@ impl Stacks {
     /// returns `None`.
     pub fn of(nodes: Vec<(NodeId, Option<u32>)>, ask: impl Fn(&str) -> Option<ProcessCopy>) -> Self {
         let pids: Vec<Option<u32>> = nodes.iter().map(|(_, pid)| *pid).collect();
-        let unchanged = unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
+        let unchanged = traffic::unanswered::unchanged(&pids.iter().flatten().copied().collect::<Vec<_>>());
         let samples = nodes.into_iter().zip(sample::of_all(&pids)).filter_map(|((id, pid), traced)| {
             let copied = || {
                 let copied = ask(&id.name)?;
@@ -109,7 +93,7 @@ impl Stacks {
     /// or at any time after `since`.
     pub fn inspect(&self, since: Option<Instant>, failed_at: Instant, is_interrupted: bool, functions: &Functions) {
         self.0.inspect(
-            &connections::period(since, failed_at),
+            &traffic::connections::period(since, failed_at),
             if is_interrupted { TASK_SCAN / 3 } else { TASK_SCAN },
             functions,
         );

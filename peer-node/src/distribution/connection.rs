@@ -16,7 +16,8 @@ use tokio::sync::Notify;
 
 use super::control::LARGEST;
 use super::handshake::Capabilities;
-use super::readers;
+
+pub(crate) mod readers;
 
 /// An incoming tick is answered only if this node has sent nothing for this long. Otherwise two nodes would keep
 /// answering each other's ticks. Must be less than a quarter of `SHORTEST_TICKTIME`.

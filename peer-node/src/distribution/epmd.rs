@@ -9,6 +9,8 @@ use tokio::net::TcpStream;
 
 use super::socket;
 
+pub(crate) mod server;
+
 /// The port of the machine's EPMD.
 pub(crate) const EPMD_PORT: u16 = 4369;
 

@@ -7,14 +7,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::built_in;
-use super::call;
 use super::cluster::{Cluster, NodeMonitor};
 use super::control::Control;
-use super::epmd_server;
+use super::epmd::server;
 use super::functions::{Outcome, execute_cast};
 use super::process::Process;
 use super::table::Sent;
+use super::{built_in, call};
 use crate::diag::error::Error;
 use crate::term::{Atom, Pid, Term};
 
@@ -45,7 +44,7 @@ impl Member {
 
     /// Makes the shared EPMD also listen on `ip`, so that the cluster can find nodes whose host has this address.
     pub async fn admit_host(&self, ip: IpAddr) -> io::Result<()> {
-        epmd_server::extend(self.epmd_port(), ip).await
+        server::extend(self.epmd_port(), ip).await
     }
 
     pub fn monitor_nodes(&self) -> NodeMonitor {

@@ -5,9 +5,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use peer_base::util::io_thread;
-use peer_base::util::name;
 use peer_base::util::timeouts::{self, ACCEPT_AGAIN, CALL, Deadline, LAST_WORDS, SHORTEST_TICKTIME};
+use peer_base::util::{io_thread, name};
 use rand::RngExt;
 use rand::rand_core::UnwrapErr;
 use rand::rngs::SysRng;
@@ -20,8 +19,8 @@ use super::call::{self, RemoteCall};
 use super::cluster::{Cluster, NodeMonitor};
 use super::control::{Control, Item};
 use super::encoded::{atom, tuple};
+use super::epmd::server::{self, Server};
 use super::epmd::{self, Registration};
-use super::epmd_server::{self, Server};
 use super::functions::{self, Functions, execute_cast};
 use super::handshake::{self, Identity};
 use super::listen::Listen;
@@ -162,7 +161,7 @@ impl NodeOptions {
         }
 
         let server = match self.epmd_port {
-            None => Some(epmd_server::shared().await.map_err(|error| failed("cannot start an EPMD", error))?),
+            None => Some(server::shared().await.map_err(|error| failed("cannot start an EPMD", error))?),
             Some(_) => None,
         };
         let epmd_port = self.epmd_port.or(server.as_ref().map(|server| server.port)).unwrap_or(epmd::EPMD_PORT);
@@ -199,7 +198,7 @@ fn failed(step: &str, error: io::Error) -> Error {
 async fn register(name: &str, address: SocketAddr, lookup: epmd::Lookup) -> Result<Option<Registration>, Error> {
     let epmd = SocketAddr::from((Ipv4Addr::LOCALHOST, lookup.epmd_port));
     if address.ip().is_loopback() {
-        epmd_server::extend(epmd.port(), address.ip()).await.map_err(|error| failed("EPMD cannot listen", error))?;
+        server::extend(epmd.port(), address.ip()).await.map_err(|error| failed("EPMD cannot listen", error))?;
     }
     match epmd::register(epmd, name, address.port()).await {
         Ok(Some(registration)) => Ok(Some(registration)),
@@ -475,7 +474,7 @@ mod tests {
             let mut events = stays.monitor_node(first.name().as_str());
 
             // Use a second EPMD, so that both incarnations can have the same name at the same time.
-            let server = epmd_server::start().await.unwrap();
+            let server = server::start().await.unwrap();
             let [own, other] =
                 [stays.epmd_port(), server.port].map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
             let (name, _) = stays.name().as_str().split_once('@').unwrap();

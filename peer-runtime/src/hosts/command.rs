@@ -117,7 +117,7 @@ pub(crate) fn connector(host: &Host, executable: Executable<'_>, peer: &str) -> 
         }
     };
     let mut args = parts.concat();
-    let program = args.remove(0).into();
+    let program = args.remove(0);
     SpawnRequest { env, stdin: Stdin::Pipe, ..SpawnRequest::new(program, args) }
 }
 

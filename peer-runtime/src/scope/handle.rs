@@ -67,7 +67,7 @@ pub(crate) struct ScopeState {
     network: ScopeNetwork,
     records: records::ReportRecords,
     explorations: explorations::Explorations,
-    /// What the nemesis and the histories record. Its type belongs to a later layer.
+    /// What the nemesis and the histories record. Its type belongs to `peer-faults`.
     trial: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
     pub(super) resources: Arc<Resources>,
 }

@@ -1,6 +1,6 @@
 //! The origin's state for an Erlang node, or for a Rust node whose control connection is Erlang distribution.
 //!
-//! The shared structs store this state, and the logic in `origin/erlang` uses those structs. One module for both would
+//! The shared structs store this state, and the logic in `erlang` uses those structs. One module for both would
 //! form an import cycle.
 
 use std::collections::VecDeque;

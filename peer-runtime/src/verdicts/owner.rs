@@ -1,7 +1,7 @@
 //! The events that are reported to the owner of a peer, which is its scope. A node reports events about itself in the
 //! same way.
 //!
-//! The modules `origin` and `node` do not depend on scopes. They reach their owner only through these traits.
+//! Peers and nodes do not depend on scopes. They reach their owner only through these traits.
 
 use std::sync::Arc;
 

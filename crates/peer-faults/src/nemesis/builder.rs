@@ -17,19 +17,20 @@ use peer_runtime::verdicts::observation::Poller;
 use peer_runtime::verdicts::warning::{Policy, Warning};
 
 use super::bad_fault::BadFault;
-use super::cluster::Cluster;
-use super::combination::{self, SHORTEST_ROUND, Terms};
 use super::custom::Customs;
-use super::evidence::error;
+use super::drawing::combination::{self, SHORTEST_ROUND, Terms};
+use super::drawing::defaults;
+use super::drawing::menu::Menu;
+use super::drawing::variation::{self, Extras};
 use super::fault::Fault;
-use super::menu::Menu;
+use super::nodes::cluster::Cluster;
+use super::nodes::evidence::error;
+use super::nodes::roles::{Finder, Roles};
 use super::player::Player;
 use super::recovery::{PROGRESS, Recovery};
-use super::roles::{Finder, Roles};
 use super::schedule::Action;
 use super::trial::{Plan, Trial, fresh_seed};
-use super::variation::{self, Extras};
-use super::{defaults, file, settings};
+use super::{file, settings};
 use crate::network::Net;
 use crate::seed::Drawing;
 

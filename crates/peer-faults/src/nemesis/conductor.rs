@@ -15,14 +15,14 @@ use peer_disk::Moment;
 use peer_runtime::control::peer::Peer;
 use tokio::sync::mpsc;
 
-use super::board::Board;
-use super::cluster::Cluster;
-use super::evidence::Evidence;
+use super::nodes::board::Board;
+use super::nodes::cluster::Cluster;
+use super::nodes::evidence::Evidence;
+use super::nodes::roles::{self, Roles};
+use super::nodes::triggers::{self, Armed, Sign, Source};
 use super::recovery::{PROGRESS, Recovery, Stall};
-use super::roles::{self, Roles};
 use super::schedule::{Action, Event, Holder, Schedule, Step, Target};
 use super::timeline::{self, Turn};
-use super::triggers::{self, Armed, Sign, Source};
 use crate::history::Manner;
 
 /// How long the schedule stands still during a fault for a restart, or for the function `begin` of a custom fault.

@@ -15,18 +15,19 @@ use peer_runtime::verdicts::warning::Warning;
 use tokio::sync::{mpsc, watch};
 
 use super::bad_fault::BadFault;
-use super::cluster::Cluster;
 use super::conductor::{Aimed, Conductor, Cue, EXTENSION, Start};
 use super::coverage::FaultCoverage;
-use super::evidence::{Evidence, Losses, error};
-use super::inject::Injector;
 use super::injection::Injection;
+use super::nodes::cluster::Cluster;
+use super::nodes::crashes;
+use super::nodes::evidence::{Evidence, Losses, error};
+use super::nodes::inject::Injector;
+use super::nodes::roles::Roles;
+use super::nodes::triggers::{Sign, Source};
 use super::recovery::{Recovery, Stall};
-use super::roles::Roles;
 use super::schedule::{self, Action, Event, Schedule, Step, Target};
 use super::trial::{Plan, Trial};
-use super::triggers::{Sign, Source};
-use super::{crashes, untested};
+use super::untested;
 use crate::history::Manner;
 
 /// How many passes a repeated schedule may add until each of its faults has had an effect.

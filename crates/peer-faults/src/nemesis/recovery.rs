@@ -14,7 +14,7 @@ use peer_runtime::verdicts::caveat::Doubt;
 use peer_runtime::verdicts::incidents::Incidents;
 use peer_runtime::verdicts::warning::Warning;
 
-use super::evidence::{Evidence, error};
+use super::nodes::evidence::{Evidence, error};
 use super::trial::Trial;
 use crate::history::{Changes, Manner, violation};
 

@@ -10,11 +10,11 @@ use peer_report::campaign::counted;
 use peer_runtime::scope::{self, Scope};
 use peer_runtime::verdicts::incident::Judged;
 
-use super::guide::Guide;
+use super::drawing::guide::Guide;
+use super::drawing::shrink::Timing;
+use super::drawing::sightings::Log;
 use super::injection::{self, Injection};
 use super::schedule::Schedule;
-use super::shrink::Timing;
-use super::sightings::Log;
 use super::timeline;
 use crate::history::{self, HistoryOwner, Recording};
 use crate::network::Net;

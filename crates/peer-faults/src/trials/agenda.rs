@@ -6,7 +6,7 @@ use std::sync::Arc;
 use peer_base::util::mutex::{Condvar, Mutex};
 
 use super::shrinking::Shrinking;
-use crate::nemesis::shrink::Job;
+use crate::nemesis::drawing::shrink::Job;
 
 #[derive(Default)]
 pub(super) struct Agenda {

@@ -10,7 +10,7 @@ use peer_harness::run::nemesis::Attempting;
 use super::evidence::add_replay;
 use super::rerun::{Ran, Voice};
 use super::shrinking::Shrinking;
-use crate::nemesis::shrink::MEASUREMENTS;
+use crate::nemesis::drawing::shrink::MEASUREMENTS;
 use crate::nemesis::{Trial, shrink_limit};
 use crate::seed::Drawing;
 

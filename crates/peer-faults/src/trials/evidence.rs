@@ -1,8 +1,8 @@
 //! Adds the histories and the faults of a trial to the outcome of a failure.
 
+use peer_harness::context::rerun;
 use peer_harness::outcome::AttemptOutcome;
 use peer_harness::private::Test;
-use peer_harness::rerun;
 use peer_report::campaign::counted;
 use peer_report::facts::replay::{NEMESIS, Replay};
 use peer_report::problem::Problem;

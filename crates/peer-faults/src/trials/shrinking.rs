@@ -12,7 +12,7 @@ use peer_runtime::verdicts::warning::Warning;
 use super::cause::Cause;
 use super::rerun::{Ran, Voice, discard};
 use crate::nemesis::Trial;
-use crate::nemesis::shrink::{Job, Outcome, Shrinker};
+use crate::nemesis::drawing::shrink::{Job, Outcome, Shrinker};
 
 /// How many other causes get a bundle while a schedule is shrunk.
 const OTHER_FAILURES: usize = 5;

@@ -19,6 +19,7 @@ use peer_runtime::verdicts::warning::Policy;
 use peer_runtime::{PeerState, hosts, os};
 
 use super::evidence;
+use crate::api::shared_call::FIRST_CALLER;
 use crate::declare::{Arguments, SharedFunction};
 use crate::event::Note;
 use crate::outcome::Remote;
@@ -26,7 +27,6 @@ use crate::report;
 use crate::run::shared::uses;
 use crate::run::shared::wire::{self, Checked, Opened, Reach, Request};
 use crate::run::{self, Cancel, GroupScope};
-use crate::shared_call::FIRST_CALLER;
 
 /// How many lines of output a test process gets for the tests that have no report.
 const LAST_LINES: usize = 1_000;

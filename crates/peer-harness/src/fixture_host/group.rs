@@ -19,6 +19,7 @@ use peer_runtime::verdicts::verdict::Context;
 use peer_runtime::verdicts::warning::Policy;
 
 use super::evidence::{self, diagnose};
+use crate::context::selection::TestFilter;
 use crate::declare::{self, Hook};
 use crate::event::{Event, Events, Note, events};
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Remote};
@@ -27,7 +28,6 @@ use crate::report;
 use crate::run::shared::wire::{self, Checked, Closed, Closing, Opened, Request};
 use crate::run::shared::{files, uses};
 use crate::run::{Cancel, Hooks, Open, Results, Surroundings};
-use crate::selection::TestFilter;
 
 /// After the end of the run, how long a host waits for the hosts of its nested groups to close.
 const NESTED: Duration = Duration::from_secs(120);

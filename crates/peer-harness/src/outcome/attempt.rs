@@ -17,7 +17,7 @@ use peer_runtime::snapshot::Snapshot;
 use super::collect::Failure;
 use super::peers::Peers;
 use super::standings;
-use crate::rerun;
+use crate::context::rerun;
 
 #[cfg(feature = "harness")]
 use super::bundle_facts;

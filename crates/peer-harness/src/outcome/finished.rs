@@ -9,10 +9,10 @@ use peer_report::report::{Attempt, Declaration, Report, Unit};
 use peer_report::verdict::TestVerdict;
 
 use super::attempt::{AttemptOutcome, Contents};
+use crate::context::rerun::{self, Ignored};
+use crate::context::runner;
 use crate::declare::{Hook, Test};
 use crate::plan::before_in_sequence;
-use crate::rerun::Ignored;
-use crate::{rerun, runner};
 
 /// What has finished.
 #[derive(Clone, Copy)]

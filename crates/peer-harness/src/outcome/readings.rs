@@ -9,7 +9,7 @@ use peer_runtime::os;
 use peer_runtime::scope::Scope;
 use peer_runtime::snapshot::Snapshot;
 
-use crate::selection::TestFilter;
+use crate::context::selection::TestFilter;
 
 /// Both maps have the names of the peers that run on this machine as their keys.
 #[derive(Clone, Default)]

@@ -5,8 +5,8 @@ use peer_report::report::Nodes;
 use peer_runtime::scope::Scope;
 
 use super::peers::Peers;
-use crate::selection::TestFilter;
-use crate::{concurrent, runner};
+use crate::context::selection::TestFilter;
+use crate::context::{concurrent, runner};
 
 /// `hosted` has the peers of shared functions and shared hooks.
 pub(super) fn of(scope: &Scope, peers: &Peers, hosted: &Nodes) -> Vec<Standing> {

@@ -12,11 +12,11 @@ use peer_report::problem::Problem;
 use peer_runtime::scope::Scope;
 
 use super::evidence;
+use crate::context::runner;
 use crate::event::Note;
 use crate::outcome::{AttemptOutcome, Remote};
 use crate::report::{self, PlainReport};
 use crate::run::shared::uses;
-use crate::runner;
 
 /// A test that shows no sign of failure may still have failed, so its directory is kept until the process exits. This
 /// is the maximum total size of such directories, in bytes. A directory that does not fit is removed at once.

@@ -14,9 +14,10 @@ use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 use super::evidence;
+use crate::context::runner;
+use crate::context::settings::Settings;
 use crate::report::PlainReport;
-use crate::settings::Settings;
-use crate::{ending, run, runner, termination};
+use crate::{ending, run, termination};
 
 /// Inspects the peers of a test that is still running when a `#[peer_test]` would time out, and again each time that
 /// its age has doubled. Dropping it ends that.

@@ -7,7 +7,7 @@
 //! The owner reaches a new thread through the wrapper of `pthread_create`. A pool that one test starts may later work
 //! for another test, and nothing shows for which. So a thread that was started inside the initializer of a static, or
 //! that outlives its test, uses the root scope. What any other thread takes while other tests run is a *loan*
-//! (`scope/loans.rs` in `peer-runtime`). A process that runs only one test needs neither rule.
+//! (`scope/end/loans.rs` in `peer-runtime`). A process that runs only one test needs neither rule.
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
@@ -25,9 +25,9 @@ use peer_runtime::state::loan::Lifetime;
 use tokio::sync::watch;
 
 use super::running::PlainTest;
-use crate::concurrent::Presence;
-use crate::runner;
-use crate::selection::TestFilter;
+use crate::context::concurrent::Presence;
+use crate::context::runner;
+use crate::context::selection::TestFilter;
 
 thread_local! {
     static LINEAGE: RefCell<Option<Lineage>> = const { RefCell::new(None) };

@@ -16,13 +16,14 @@ use peer_runtime::verdicts::verdict::Context;
 use super::ended::{self, EndedTest};
 use super::evidence;
 use super::hang::Alarm;
+use crate::context::runner;
+use crate::context::selection::TestFilter;
+use crate::ending;
 use crate::event::Note;
 use crate::outcome::{self, Consequences, Peers, Remote};
 use crate::report::{self, Forwarded, Libtest, PlainReport};
 use crate::run::shared::uses;
 use crate::run::shared::wire::Checked;
-use crate::selection::TestFilter;
-use crate::{ending, runner};
 
 /// The maximum number of failures that are reported immediately, of the test's own thread and of its other threads. A
 /// test that catches its panics may panic any number of times.

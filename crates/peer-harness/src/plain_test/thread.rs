@@ -3,8 +3,8 @@
 use peer_base::diag::libraries::libtest;
 use peer_runtime::os::functions::{callers, has_symbols, name_contains};
 
-use crate::runner;
-use crate::selection::TestFilter;
+use crate::context::runner;
+use crate::context::selection::TestFilter;
 
 /// Whether a thread with this name runs a test, given that the main thread has started it.
 pub(super) fn is_test(name: &str) -> bool {

@@ -16,10 +16,9 @@ use peer_report::report::{Attempt, Report};
 use peer_report::verdict::TestVerdict;
 
 use super::plain;
-use crate::bundle::{Bundle, WriteError, cores, github, index, sources};
-use crate::event::Note;
+use crate::bundle::{self, Bundle, WriteError, cores, github, index, sources};
+use crate::event::{Note, running};
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
-use crate::{bundle, running};
 
 /// The maximum length of a headline in a list of failed tests, in bytes.
 const HEADLINE: usize = 1_500;

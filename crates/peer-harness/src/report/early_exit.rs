@@ -7,9 +7,9 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use super::plain;
+use crate::context::runner;
 use crate::event::{Event, EventSink};
 use crate::report::notes::{caller, error_line};
-use crate::runner;
 
 /// After a test has called `exit`, how long to wait for the reports to be written. The limit is needed because the
 /// program that reads them may have stopped reading.

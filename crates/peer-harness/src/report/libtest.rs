@@ -16,10 +16,10 @@ use peer_report::verdict::ShouldPanic;
 
 use super::campaign::Campaigns;
 use super::{length, plain, uncaptured};
+use crate::context::settings;
 use crate::event::Event;
 use crate::outcome::Finished;
 use crate::report::notes;
-use crate::settings;
 
 fn has_argument(names: &[&str]) -> bool {
     std::env::args_os().skip(1).any(|argument| names.iter().any(|name| argument == *name))

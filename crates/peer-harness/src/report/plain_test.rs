@@ -14,9 +14,9 @@ use peer_report::report::{Attempt, Report};
 
 use super::libtest::Libtest;
 use super::{length, plain};
+use crate::context::runner;
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::report::notes;
-use crate::runner;
 
 /// The reports of the panics that are being printed, each with its thread.
 static POSTPONED: Mutex<Vec<(ThreadId, String)>> = Mutex::new(Vec::new());

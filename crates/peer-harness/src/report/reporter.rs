@@ -7,19 +7,21 @@ use peer_report::render::result::Rendered;
 
 use super::bundle::{self, Bundles};
 use super::campaign::Campaigns;
-use super::human::Human;
-#[cfg(feature = "junit")]
-use super::junit::JUnit;
-use super::libtest_json::LibtestJson;
+use super::formats::human::Human;
+use super::formats::json;
+use super::formats::libtest_json::LibtestJson;
+use super::formats::nextest::Nextest;
 use super::message::Message;
-use super::nextest::Nextest;
+use super::plain;
 use super::progress::Progress;
 use super::settings::{Format, ReportSettings};
 use super::terminal::{OpenError, Terminal};
-use super::{json, plain};
 use crate::declare::Test;
 use crate::event::{Event, Events};
 use crate::report::notes::{self, Activity};
+
+#[cfg(feature = "junit")]
+use super::formats::junit::JUnit;
 
 /// The reporter thread of a run.
 #[derive(Debug)]

@@ -4,10 +4,9 @@ use peer_base::util::timeouts::{Deadline, QUESTIONS};
 use peer_report::render::nodes::seconds;
 
 use super::plain;
-use crate::event::Running;
+use crate::event::{Running, running};
 use crate::outcome::Peers;
 use crate::report::notes::Activity;
-use crate::running;
 
 /// Prints the activity and the stacks of the nodes of all running tests and hooks.
 pub(crate) fn print_running() {

@@ -18,11 +18,12 @@ use super::nemesis::Run;
 use super::shared::wire::Checked;
 use super::shared::{Client, uses};
 use super::worker::{Job, OwnNetwork, Purpose, Worker};
-use crate::concurrent::Presence;
+use crate::context::concurrent::Presence;
+use crate::context::runner;
 use crate::declare::{Body, Fixtures, Group, Hook, Inputs, Test, TestStatus, Value, synchronous};
 use crate::event::Note;
+use crate::everywhere;
 use crate::outcome::{AttemptOutcome, Consequences, Ended, Raised, Remote, claim_panic};
-use crate::{everywhere, runner};
 
 /// What a test inherits from its groups.
 #[derive(Clone, Debug, Default)]

@@ -21,11 +21,11 @@ use super::results::Results;
 use super::shared::wire::{Address, Closed, Closing, Failures, Opened, Request};
 use super::shared::{Client, files};
 use super::tally::Tally;
+use crate::context::runner;
 use crate::declare::{Fixtures, Hook, Value};
-use crate::event::{EventSink, Note, UnitKind};
+use crate::event::{EventSink, Note, UnitKind, running};
 use crate::outcome::{AttemptOutcome, Ended};
 use crate::plan::Branch;
-use crate::{runner, running};
 
 /// The copies of shared fixtures. They are never dropped, because a `Drop` may remove what other tests still need.
 static COPIES: Mutex<Vec<Value>> = Mutex::new(Vec::new());

@@ -11,9 +11,9 @@ use peer_base::util::mutex::Mutex;
 use peer_report::problem::Problem;
 
 use super::hooks::{Hooks, Open, Refusal};
+use crate::context::selection::TestFilter;
 use crate::declare::Group;
 use crate::plan::Branch;
-use crate::selection::TestFilter;
 
 /// All groups that a test has needed. Each comes after the groups around it.
 static ALL: Mutex<Vec<Arc<Lasting>>> = Mutex::new(Vec::new());

@@ -9,9 +9,8 @@ use peer_report::verdict::{SkippedBy, TestVerdict};
 use peer_runtime::scope::Scope;
 
 use crate::declare::Test;
-use crate::event::{Event, EventSink, Summary, UnitKind};
+use crate::event::{Event, EventSink, Summary, UnitKind, running};
 use crate::outcome::{AttemptOutcome, Finished, Peers, Subject};
-use crate::running;
 
 pub(crate) struct Results<'a> {
     sink: &'a EventSink,

@@ -28,11 +28,11 @@ use super::permits::{Limiter, Permit};
 use super::results::Results;
 use super::retry::{self, Tried};
 use super::tally::Tally;
+use crate::context::runner;
 use crate::declare::Test;
-use crate::event::{Event, EventSink, Note, Summary, UnitKind};
+use crate::event::{Event, EventSink, Note, Summary, UnitKind, running};
 use crate::outcome::{AttemptOutcome, Finished, Subject};
 use crate::plan::{Branch, Item, reservation, shuffled, weight};
-use crate::{runner, running};
 
 /// Runs all tests in `plan`, and sends the events to `sink`. The last event contains the summary.
 pub(crate) fn run(plan: &Branch, options: Options, cancel: &Cancel, sink: &EventSink) -> Summary {

@@ -10,7 +10,7 @@ use peer_base::diag::location::Location;
 use peer_base::diag::place;
 use peer_base::diag::stack_frame::{StackFrame, released_package};
 
-use super::names::Lines;
+use super::code::names::Lines;
 use super::sample::{self, Sample};
 use super::thread::Thread;
 use super::unwind;

@@ -10,14 +10,13 @@ use peer_base::diag::libraries::hyper;
 use peer_base::diag::stack_frame::StackFrame;
 use peer_base::util::mutex::Mutex;
 
-use super::names::{Lines, Names};
+use super::code::names::{Lines, Names};
+use super::code::sections::{MappedElf, section};
+use super::code::symbols::Symbols;
+use super::code::units::Units;
 use super::sample::Sample;
-use super::sections::{MappedElf, section};
-use super::symbols::Symbols;
 use super::tasks::TaskTypes;
-use super::units::Units;
-use crate::os;
-use crate::os::{Proc, procfs};
+use crate::os::{self, Proc, procfs};
 
 /// An executable or a shared library. It stays mapped and parsed until this process exits, because most failures in a
 /// run need the same files.

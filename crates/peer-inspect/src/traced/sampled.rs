@@ -13,17 +13,19 @@ use peer_base::diag::hang::{Activity, Hang, Missing};
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::timeouts;
 
-use super::connections::Tracked;
-use super::findings::Findings;
-use super::graph::NodeState;
-use super::inspect::Inspection;
-use super::names::Lines;
+use super::code::names::Lines;
+use super::hangs::findings::Findings;
+use super::hangs::graph::NodeState;
+use super::hangs::inspect::Inspection;
+use super::hangs::requests::{self, Clients, Framing};
+use super::hangs::{listing, missing};
 use super::progress::Baseline;
-use super::requests::{self, Clients, Framing};
 use super::sample::Sample;
-use super::snapshots::Past;
 use super::thread::Thread;
-use super::{listing, missing, module, unanswered, unwind};
+use super::traffic::connections::Tracked;
+use super::traffic::snapshots::Past;
+use super::traffic::unanswered;
+use super::{module, unwind};
 use crate::view::{Connection, Functions, NodeStacks};
 
 pub(super) struct Node {

@@ -25,6 +25,15 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
 
 use addr2line::gimli::{self, Operation};
+use peer_base::diag::libraries::{Loss, Unrecognised, tokio};
+use peer_base::util::mutex::Mutex;
+use peer_base::util::timeouts::Deadline;
+
+use super::actor::{Actor, Holding, Resource};
+use super::code::symbols::Symbols;
+use super::code::units::Units;
+use super::memory::Memory;
+use super::thread::{PhysicalFrame, Thread};
 
 use entries::Entries;
 pub(super) use library::{BOUNDED_CHANNELS, PARKING_LOCKS};
@@ -34,15 +43,6 @@ use source_code::Use;
 use types::Types;
 use variables::Variable;
 use walk::{Interned, Walk};
-
-use super::actor::{Actor, Holding, Resource};
-use super::memory::Memory;
-use super::symbols::Symbols;
-use super::thread::{PhysicalFrame, Thread};
-use super::units::Units;
-use peer_base::diag::libraries::{Loss, Unrecognised, tokio};
-use peer_base::util::mutex::Mutex;
-use peer_base::util::timeouts::Deadline;
 
 /// The maximum number of tasks that are read from one node.
 const TASKS: usize = 50_000;

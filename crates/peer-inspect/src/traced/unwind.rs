@@ -9,9 +9,9 @@ use framehop::{
 use peer_base::diag::libraries::tokio;
 use peer_base::diag::own_code;
 
+use super::code::names::Lines;
+use super::code::prologue;
 use super::module::{self, code};
-use super::names::Lines;
-use super::prologue;
 use super::sample::{Sample, UNKNOWN_FRAME};
 use super::thread::{PhysicalFrame, Thread};
 use crate::os::stack_copy::ThreadSample;

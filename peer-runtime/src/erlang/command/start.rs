@@ -3,7 +3,7 @@
 //! The user's `post_process_args` runs only once, before these values are known. The per-start flags are therefore
 //! inserted afterwards, into the arguments that `post_process_args` returned.
 //!
-//! Only this file defines the order of the per-start flags. `origin/erlang` collects their values as data.
+//! Only this file defines the order of the per-start flags. `erlang` collects their values as data.
 
 use std::ffi::{OsStr, OsString};
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,6 +1,6 @@
 # shellcheck shell=sh disable=SC2010,SC2015 # `ls` sorts by time, and each `||` handles all failures before it.
 # Runs on a host. Starts the relay from the cache of executables, and fills that cache first.
-# `launch/host.rs` replaces each @NAME@ and joins the lines, so that any login shell can pass the script on. So each
+# `hosts/command.rs` replaces each @NAME@ and joins the lines, so that any login shell can pass the script on. So each
 # command ends with a semicolon, and there are no single quotes.
 if test -t 0; then echo "standard input is a terminal" >&2; exit 126; fi;
 cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/peer;

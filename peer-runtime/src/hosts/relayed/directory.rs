@@ -16,7 +16,7 @@ use crate::hosts::wire::SPARE_DIRECTORY;
 use crate::os::{self, secure_dir};
 use crate::resources;
 
-/// How often a relay marks its cached executable as in use. `launch/host/start.sh` keeps an unused build for ten times
+/// How often a relay marks its cached executable as in use. `hosts/command/start.sh` keeps an unused build for ten times
 /// this interval.
 const BUILD_TOUCHED: Duration = Duration::from_secs(60);
 /// How old the directory of a dead relay must be before another relay removes it. Until then, a user may still need the

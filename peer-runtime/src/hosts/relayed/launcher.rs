@@ -2,7 +2,7 @@
 //! *guard*. A guard is a script that creates a container, pod or job, and removes it on SIGTERM.
 //!
 //! A container engine finishes creating a container even if its client is killed. So the client runs as the child of
-//! the guard (`launch/host/guard.sh`), which waits until the creation has finished, removes the result, and reports it
+//! the guard (`hosts/command/guard.sh`), which waits until the creation has finished, removes the result, and reports it
 //! if the removal fails. The keeper waits for its guards even after the origin has died.
 
 use std::io;

@@ -1,7 +1,7 @@
 //! A portable copy of this executable: one folder with the executable, its loader and all its libraries.
 //!
 //! A container always mounts this folder. Any other host first tries the plain executable, and asks for the copy if
-//! that does not run (`launch/host/start.sh`). So an old C library on the host causes no error, and no code has to
+//! that does not run (`hosts/command/start.sh`). So an old C library on the host causes no error, and no code has to
 //! compare library versions.
 //!
 //! The copy keeps its debug sections, because a node symbolizes the backtraces of its own panics.

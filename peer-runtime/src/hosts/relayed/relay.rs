@@ -245,7 +245,7 @@ fn request(spawn: FarSpawn) -> io::Result<SpawnRequest> {
     let env = env.into_iter().map(|(name, value)| (name, EnvValue::from(value))).collect();
     let stdin = if has_input { Stdin::Pipe } else { Stdin::Null };
     let output = if has_frames { Output::Separate } else { Output::Console };
-    let (program, current_dir) = (program.into(), current_dir.map(Into::into));
+    let current_dir = current_dir.map(Into::into);
     Ok(SpawnRequest { arg0, env, current_dir, stdin, output, ..SpawnRequest::new(program, args) })
 }
 

@@ -1,4 +1,4 @@
-//! Sends this executable to a host that has no relay yet. The script `launch/host/start.sh` asks for one file at a time.
+//! Sends this executable to a host that has no relay yet. The script `hosts/command/start.sh` asks for one file at a time.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;

@@ -11,8 +11,8 @@ use peer_runtime::process::run::Run;
 use peer_runtime::resources::user_dir;
 
 use super::wire::Failures;
+use crate::context::runner;
 use crate::declare::Arguments;
-use crate::runner;
 
 /// The beginning of the names of the files. The pid of the run follows it.
 const PREFIX: &str = "fixture-";

@@ -11,7 +11,7 @@ use peer_runtime::scope::{self, Scope, SharedServers};
 
 use super::client::Client;
 use super::wire::{Address, Checked, Reach, Request};
-use crate::selection::TestFilter;
+use crate::context::selection::TestFilter;
 
 type Clients = BTreeMap<Address, Arc<Client>>;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use addr2line::gimli::{self, AttributeValue, DebuggingInformationEntry, DwAt, DwTag, Operation, UnitOffset};
 
-use crate::traced::units::{self, Data, Unit, Units};
+use crate::traced::code::units::{self, Data, Unit, Units};
 
 /// The offset of an entry in `.debug_info`.
 pub(super) type Id = usize;

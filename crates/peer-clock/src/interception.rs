@@ -1,0 +1,5 @@
+//! Answers the intercepted calls of a node, and gives each new program its clock.
+
+mod calls;
+mod exec;
+pub(crate) mod service;

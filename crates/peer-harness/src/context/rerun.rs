@@ -1,0 +1,170 @@
+//! Builds the shell command that reruns one test of this executable with the current test runner.
+//!
+//! The command is derived after the failure, because a plain test has no macro that could record its target.
+//!
+//! | the run | the command |
+//! |---|---|
+//! | `cargo test`, also with `peer::main!()` | `cargo test -p kv --test cluster -- --exact NAME` |
+//! | nextest | `cargo nextest run -p kv --test cluster -E 'test(=NAME)'` |
+//! | the executable itself | `/path/to/executable --exact NAME` |
+//!
+//! The command is for the workspace directory. It repeats the target, the features of the package, the profiles,
+//! `--target`, and the flag for an ignored test. It sets `PEER_SEED` to the seed of the nemesis, the exploration or the
+//! network, or else to the value of this run, and repeats those of `VARIABLES` that are set. It has no other variable,
+//! such as `RUSTFLAGS`, and no toolchain. A nextest archive does not record the features of its build.
+//!
+//! There is no command for a hook, for a doctest, or for a test that ran after others of its `sequence`.
+//!
+//! A hook, a doctest and a later test of a `sequence` have no such command.
+
+use std::env;
+use std::path::Path;
+
+use peer_base::util::{name, setting};
+use peer_report::facts::replay::NEMESIS;
+use peer_runtime::util::cargo::test_target::{self, Build, Built};
+
+use super::runner;
+use crate::declare::Test;
+
+/// The environment variables that change a test's behavior. The rerun command includes the variables that are set.
+const VARIABLES: [&str; 8] = [
+    "PEER_CRASH_STATE",
+    "PEER_NEMESIS",
+    "PEER_PLACEMENT",
+    "PEER_TIMETRAP_FACTOR",
+    "PEER_FAIL_ON_SKIP",
+    "PEER_STRICT",
+    "PEER_POSTGRES_BIN",
+    "PEER_REDIS_BIN",
+];
+
+/// Whether a test has `#[ignore]`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Ignored {
+    No,
+    Yes,
+    Perhaps,
+}
+
+impl Ignored {
+    pub fn of(test: &Test) -> Self {
+        if test.ignore.is_some() { Self::Yes } else { Self::No }
+    }
+
+    /// Infers from the command line whether a plain test may have `#[ignore]`. This crate cannot see the attributes of
+    /// a plain test.
+    pub(crate) fn of_plain_test() -> Self {
+        let is_included = env::args_os().any(|argument| argument == "--ignored" || argument == "--include-ignored");
+        if is_included { Self::Perhaps } else { Self::No }
+    }
+}
+
+/// Returns the result of [`command`], prefixed with this run's environment variables. `seed` is the seed of the test's
+/// faults, and `schedule` replaces the file of `PEER_NEMESIS`.
+pub(crate) fn with_variables(
+    test: &str,
+    ignored: Ignored,
+    seed: Option<u64>,
+    schedule: Option<&Path>,
+) -> Option<String> {
+    let value =
+        |name| schedule.filter(|_| name == NEMESIS).map(|it| it.display().to_string()).or_else(|| setting::text(name));
+    let seed = ("PEER_SEED", seed.map(|seed| seed.to_string()).or_else(|| setting::text("PEER_SEED")));
+    let variables = std::iter::once(seed).chain(VARIABLES.map(|name| (name, value(name))));
+    let variables: String =
+        variables.filter_map(|(name, value)| Some(format!("{name}={} ", quoted(&value?)))).collect();
+    Some(variables + &command(test, ignored)?)
+}
+
+/// Returns the command that reruns `test`. Returns `None` if cargo or nextest started an executable that is outside
+/// cargo's directories.
+pub(crate) fn command(test: &str, ignored: Ignored) -> Option<String> {
+    match test_target::own() {
+        Some(Built::AsTest(build)) if runner::is_nextest() => {
+            Some(by_nextest(build, setting::text("NEXTEST_PROFILE").as_deref(), test, ignored))
+        }
+        Some(Built::AsTest(build)) => Some(by_cargo(build, test, ignored)),
+        Some(Built::Otherwise) | None => Some(directly(test, ignored)),
+        Some(Built::Elsewhere) => None,
+    }
+}
+
+/// Returns the result of `command`, or else the command that runs this executable directly.
+pub fn command_or_executable(test: &str, ignored: Ignored) -> String {
+    command(test, ignored).unwrap_or_else(|| directly(test, ignored))
+}
+
+/// The command that runs this executable directly, without cargo or nextest.
+fn directly(test: &str, ignored: Ignored) -> String {
+    line(std::iter::once(&*name::own_path().to_string_lossy()).chain(filter(test, ignored)))
+}
+
+fn filter(test: &str, ignored: Ignored) -> impl Iterator<Item = &str> {
+    let flag = match ignored {
+        Ignored::No => None,
+        Ignored::Yes => Some("--ignored"),
+        Ignored::Perhaps => Some("--include-ignored"),
+    };
+    flag.into_iter().chain(["--exact", test])
+}
+
+fn by_cargo(build: &Build, test: &str, ignored: Ignored) -> String {
+    line(["cargo", "test"].into_iter().chain(selection(build, "--profile")).chain(["--"]).chain(filter(test, ignored)))
+}
+
+fn by_nextest(build: &Build, profile: Option<&str>, test: &str, ignored: Ignored) -> String {
+    let mut words = [vec!["cargo", "nextest", "run"], selection(build, "--cargo-profile")].concat();
+    words
+        .extend(profile.filter(|profile| *profile != "default").into_iter().flat_map(|profile| ["--profile", profile]));
+    words.extend((ignored != Ignored::No).then_some(["--run-ignored", "all"]).into_iter().flatten());
+    // A function path contains no character that needs escaping in a nextest filterset.
+    line(words.into_iter().chain(["-E", &format!("test(={test})")]))
+}
+
+/// The cargo flags that select the executable. `profile_flag` is the flag for the cargo profile, which cargo and
+/// nextest spell differently.
+fn selection<'a>(build: &'a Build, profile_flag: &'a str) -> Vec<&'a str> {
+    let profile = match &*build.profile {
+        "debug" => Vec::new(),
+        "release" => vec!["--release"],
+        profile => vec![profile_flag, profile],
+    };
+    ["-p", &build.package].into_iter().chain(build.flags.iter().map(String::as_str)).chain(profile).collect()
+}
+
+fn line<'a>(words: impl Iterator<Item = &'a str>) -> String {
+    words.map(quoted).collect::<Vec<_>>().join(" ")
+}
+
+/// Quotes a word for a shell. Quoting fails only for a NUL byte, which cannot occur in a path or an environment
+/// variable.
+fn quoted(word: &str) -> String {
+    shlex::try_quote(word).unwrap_or_default().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build(profile: &str) -> Build {
+        Build { package: "kv".into(), flags: vec!["--lib".into()], profile: profile.into() }
+    }
+
+    #[test]
+    fn each_runner_gets_its_own_flags() {
+        assert_eq!(by_cargo(&build("debug"), "a::b", Ignored::No), "cargo test -p kv --lib -- --exact a::b");
+        assert_eq!(
+            by_cargo(&build("ci"), "r#in", Ignored::Perhaps),
+            "cargo test -p kv --lib --profile ci -- --include-ignored --exact 'r#in'"
+        );
+        assert_eq!(
+            by_nextest(&build("release"), Some("default"), "a::b", Ignored::No),
+            "cargo nextest run -p kv --lib --release -E 'test(=a::b)'"
+        );
+        assert_eq!(
+            by_nextest(&build("ci"), Some("slow"), "a", Ignored::Yes),
+            "cargo nextest run -p kv --lib --cargo-profile ci --profile slow --run-ignored all -E 'test(=a)'"
+        );
+    }
+}

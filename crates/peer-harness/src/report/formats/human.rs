@@ -1,0 +1,163 @@
+//! The text report. It prints result lines in the format of stock libtest, which tools also parse, and then the
+//! failures.
+
+use std::collections::HashSet;
+use std::fmt::Write;
+
+use peer_report::render::nodes::seconds;
+use peer_report::render::palette::Palette;
+use peer_report::render::result::{Rendered, round, word};
+use peer_report::verdict::TestVerdict;
+
+use crate::event::{Event, Summary};
+use crate::report::length;
+use crate::report::message::Message;
+use crate::report::notes::kind;
+use crate::report::terminal::Terminal;
+
+/// How many characters a line of the terse format has. Libtest uses the same.
+const COLUMNS: usize = 88;
+
+/// Printed at the first interrupt.
+const INTERRUPTED: &str = "\ninterrupted: stopping the running tests\n";
+
+#[derive(Default)]
+pub(crate) struct Human {
+    /// Whether to print one character for each test instead of one line.
+    terse: bool,
+    times: bool,
+    tests: usize,
+    terse_characters: usize,
+    /// The name and the report of each failure.
+    failures: Vec<(String, String)>,
+    /// The earlier failures of tests that passed on a retry.
+    flaky: Vec<String>,
+}
+
+impl Human {
+    pub(crate) fn new(terse: bool, times: bool) -> Self {
+        Self { terse, times, ..Self::default() }
+    }
+
+    pub(crate) fn receive(&mut self, message: &Message<'_>, terminal: &mut Terminal) {
+        match message {
+            Message::Event(Event::RunStarted { tests, seed, .. }) => {
+                self.tests = *tests;
+                let plural = if *tests == 1 { "" } else { "s" };
+                terminal.print(&format!("\nrunning {tests} test{plural}\n"));
+                if let Some(seed) = seed {
+                    terminal.print(&format!("shuffle seed {seed}: PEER_SEED={seed} repeats this order\n"));
+                }
+            }
+            Message::Event(Event::UnitWaiting { name, kind: of, wait }) => {
+                terminal.print(&format!("{} {name} {wait}\n", kind(*of)));
+            }
+            Message::Event(Event::Interrupted) => terminal.print(INTERRUPTED),
+            Message::Event(Event::RunFinished(summary)) => self.finished(summary, terminal),
+            Message::Event(_) => {}
+            Message::Running { running, time, activity } => {
+                let head = format!("{} {} has been running for {}s", kind(running.kind), running.name, time.as_secs());
+                terminal.print(&format!("{head}\n{}", activity.text()));
+            }
+            Message::Result { result, done } => self.result(result, *done, terminal),
+            Message::Exit(_) => self.print_failures("failures so far:", terminal),
+        }
+    }
+
+    fn result(&mut self, result: &Rendered<'_>, done: usize, terminal: &mut Terminal) {
+        let (report, palette) = (result.report, terminal.palette());
+        let (name, verdict) = (&report.name, &report.verdict);
+        if self.terse {
+            terminal.print(&self.character(verdict, done, palette));
+        } else {
+            let word = palette.verdict(verdict, word(verdict));
+            let round = round(report).map(|round| format!(" [{round}]")).unwrap_or_default();
+            let time = if self.times { format!(" <{}>", seconds(result.last.took)) } else { String::new() };
+            terminal.print(&format!("test {name} ... {word}{round}{time}\n"));
+        }
+        if verdict.fails() {
+            self.failures
+                .push((name.clone(), palette.sanitize(&length::for_terminal(report).failure(palette)).into_owned()));
+        }
+        if let TestVerdict::Flaky { attempt } = verdict {
+            self.flaky.push(format!(
+                "    {name} (passed on attempt {attempt})\n{}",
+                length::for_terminal(report).earlier_text(8)
+            ));
+        }
+    }
+
+    fn character(&mut self, verdict: &TestVerdict, done: usize, palette: Palette) -> String {
+        let character = match verdict {
+            verdict if verdict.is_ok() => '.',
+            verdict if verdict.is_skip() => 'i',
+            _ => 'F',
+        };
+        let mut text = palette.verdict(verdict, character);
+        self.terse_characters += 1;
+        if self.terse_characters.is_multiple_of(COLUMNS) {
+            let _ = writeln!(text, " {done}/{}", self.tests);
+        }
+        text
+    }
+
+    /// Prints each failure report separately, because the reports may be long. Then lists the names of the failed
+    /// tests.
+    fn print_failures(&mut self, head: &str, terminal: &mut Terminal) {
+        if self.failures.is_empty() {
+            return;
+        }
+        terminal.print(&format!("\n{head}\n\n"));
+        for (_, report) in &self.failures {
+            terminal.print_raw(report);
+            terminal.print("\n");
+        }
+        let mut names = "\nfailures:\n".to_owned();
+        let mut seen = HashSet::new();
+        for (name, _) in self.failures.iter().filter(|(name, _)| seen.insert(name)) {
+            let _ = writeln!(names, "    {name}");
+        }
+        terminal.print(&names);
+    }
+
+    fn finished(&mut self, summary: &Summary, terminal: &mut Terminal) {
+        self.print_failures("failures:", terminal);
+        let (palette, mut text) = (terminal.palette(), String::new());
+        if !self.flaky.is_empty() {
+            text.push_str("\nflaky:\n");
+            text.extend(self.flaky.drain(..));
+        }
+        if summary.interrupted {
+            text.push_str("\ninterrupted: the results so far");
+            match summary.not_started {
+                0 => {}
+                1 => text.push_str("; 1 test had not started"),
+                tests => drop(write!(text, "; {tests} tests had not started")),
+            }
+            text.push('\n');
+        }
+        let Summary { passed, failed, ignored, filtered, .. } = summary;
+        let is_ok = *failed == 0 && !summary.interrupted;
+        let word = if is_ok { palette.good("ok") } else { palette.bad("FAILED") };
+        let took = summary.took.as_secs_f64();
+        let _ = writeln!(
+            text,
+            "\ntest result: {word}. {passed} passed; {failed} failed; {ignored} ignored; 0 measured; \
+             {filtered} filtered out; finished in {took:.2}s\n"
+        );
+        terminal.print(&text);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_terse_format_breaks_lines_as_libtest_and_counts_tests() {
+        let mut human = Human { tests: 91, ..Human::new(true, false) };
+        let verdicts = std::iter::repeat_n(TestVerdict::Passed, 87).chain([TestVerdict::Failed, TestVerdict::Passed]);
+        let text: String = verdicts.map(|verdict| human.character(&verdict, 3, Palette::Plain)).collect();
+        assert_eq!(text, format!("{}F 3/91\n.", ".".repeat(87)));
+    }
+}

@@ -1,0 +1,89 @@
+//! Runs a scenario for another test runner.
+
+use std::fmt::Debug;
+use std::time::Duration;
+
+use peer_node::protocol::registry::SourceLocation;
+use peer_report::render::result::skip_reason;
+
+use super::single;
+use crate::declare::{self, Body, Given, Test};
+use crate::plan::Branch;
+use crate::report::{Destination, Libtest};
+use crate::{ending, plain_test};
+
+/// The result of a [`scenario`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use = "the runner must fail the scenario if it has not passed"]
+#[non_exhaustive]
+pub enum ScenarioResult {
+    /// The scenario has passed.
+    Passed,
+    /// The scenario has called [`skip`](crate::api::skip) with this reason.
+    Skipped(String),
+    /// The scenario has failed. This is its report, which begins with the first cause.
+    Failed(String),
+}
+
+impl ScenarioResult {
+    /// Returns the report of a failure as an error. A skip counts as a pass.
+    ///
+    /// # Errors
+    /// If the scenario has failed.
+    pub fn into_result(self) -> Result<(), String> {
+        if let Self::Failed(report) = self { Err(report) } else { Ok(()) }
+    }
+}
+
+/// Runs `body` as a synchronous `#[peer_test]` would run, for a test runner that has its own `main`.
+///
+/// Needs the feature `test`.
+///
+/// The body gets a scope and a thread of its own, and may take as long as `timetrap`. It fails if it panics or returns
+/// an error, or if one of its peers crashes unnoticed. An asynchronous body can build any runtime. This function blocks
+/// until the peers have ended, and a failure leaves a bundle.
+///
+/// Without this function, all peers under such a runner belong to the whole executable, and their crash fails the run
+/// at the exit. With libtest-mimic, write
+/// `Trial::test("starts", move || Ok(peer::scenario("starts", timetrap, starts).into_result()?))`.
+///
+/// ```
+/// use peer::prelude::*;
+/// let verdict = peer::scenario("the server starts", Duration::from_secs(60), || -> peer::Result {
+///     peer::block_on(ct_peer!({ program: ("sleep", ["60"]) }))?;
+///     Ok(())
+/// });
+/// assert_eq!(verdict, peer::ScenarioResult::Passed);
+/// ```
+#[track_caller]
+pub fn scenario<E: Debug + 'static>(
+    name: &str,
+    timetrap: Duration,
+    body: impl FnOnce() -> Result<(), E> + Send + 'static,
+) -> ScenarioResult {
+    let caller = std::panic::Location::caller();
+    let (line, column) = (caller.line(), caller.column());
+    // The harness takes declarations that last as long as the process.
+    let test: &'static Test = Box::leak(Box::new(Test {
+        name: name.to_owned().leak(),
+        place: SourceLocation { file: caller.file(), line, column, written: (line, column) },
+        timetrap: Some(timetrap),
+        is_synchronous: true,
+        body: Body::Given(Box::leak(Box::new(Given::new(move || declare::outcome(body()))))),
+        ..Test::DEFAULT
+    }));
+    single::watch();
+    let _not_plain = plain_test::NotPlain::new();
+    let mut reporter = Libtest::new(false, Destination::Text(String::new()));
+    let verdict = match (single::run(&Branch::alone(test), None, &mut reporter), reporter.destination) {
+        (Ok(Some(deciding)), _) if deciding.verdict.is_ok() => return ScenarioResult::Passed,
+        (Ok(Some(deciding)), _) if deciding.verdict.is_skip() => {
+            return ScenarioResult::Skipped(skip_reason(&deciding.verdict).unwrap_or_default());
+        }
+        (Ok(_), Destination::Text(report)) => report,
+        (Ok(_), _) => "the run was interrupted".to_owned(),
+        (Err(why), _) => format!("peer: {why}"),
+    };
+    ending::test_failed();
+    ScenarioResult::Failed(verdict)
+}
