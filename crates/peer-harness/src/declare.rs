@@ -11,7 +11,7 @@ mod rank;
 mod runtime;
 mod shared_function;
 mod status;
-pub(crate) mod synchronous;
+mod synchronous;
 mod test;
 
 pub(crate) use body::{BodyError, Content};

@@ -33,7 +33,7 @@ fn a_tcp_probe_that_connects_to_itself_is_not_ready() {
     io_thread::spawn(async move {
         // Make more attempts than there are source ports.
         for _ in 0..60_000 {
-            match connect(None, at).await {
+            match connect(None, at).await.map_err(|error| error.to_string()) {
                 Err(error) if !error.contains("nothing listens") => {}
                 found => return done.send(found.map(drop)).unwrap(),
             }

@@ -175,7 +175,7 @@ pub(super) fn quoted(word: &OsStr) -> OsString {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::client::{Output, Stdin};
+    use crate::process::client::Stdin;
 
     fn base(args: &[&str], env: &[(&str, &str)]) -> SpawnRequest {
         SpawnRequest {

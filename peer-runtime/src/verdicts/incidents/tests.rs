@@ -41,7 +41,7 @@ fn a_shared_policy_applies_only_to_the_time_of_its_test() {
     while Instant::now() < since {}
     panic(&group, 2);
     group.share(since, |_, _| {
-        Some(User { test: "writes".into(), policy: Policy::default().allowing(&[Warning::Panic]) })
+        Some(Sharer { test: "writes".into(), policy: Policy::default().allowing(&[Warning::Panic]) })
     });
     assert_eq!(lines(&group), ["`kv` panicked at src/kv.rs:1:1: no quorum"]);
 }

@@ -49,7 +49,7 @@ pub(crate) struct Guide {
 pub(crate) struct Kind(String, Option<String>);
 
 impl Kind {
-    pub(crate) fn new(action: &Action, role: Option<&str>) -> Self {
+    pub(in crate::nemesis) fn new(action: &Action, role: Option<&str>) -> Self {
         Self(action.configured(), role.map(str::to_lowercase))
     }
 
@@ -108,7 +108,7 @@ impl Guide {
     }
 
     /// Chooses the text of a trigger. The choice counts as a use, so a message that no longer appears loses weight.
-    pub(crate) fn text(&mut self, dice: &mut Dice) -> Option<String> {
+    pub(in crate::nemesis) fn text(&mut self, dice: &mut Dice) -> Option<String> {
         let chosen = dice.weighted(self.messages.values().map(Message::weight))?;
         let (text, message) = self.messages.iter_mut().nth(chosen)?;
         message.score.add(false);
@@ -116,7 +116,7 @@ impl Guide {
     }
 
     /// Chooses the sync of a trigger. A file that was synced only once may have a random name.
-    pub(crate) fn sync(&mut self) -> Option<Event> {
+    pub(in crate::nemesis) fn sync(&mut self) -> Option<Event> {
         let recurring = self.syncs.iter_mut().filter(|(_, synced)| synced.count > 1.0);
         let rank = |synced: &Synced| (synced.visits + CHOICE) * synced.count.cbrt();
         let ((pattern, moment), synced) = recurring.min_by(|(_, one), (_, other)| rank(one).total_cmp(&rank(other)))?;

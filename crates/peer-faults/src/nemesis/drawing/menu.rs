@@ -157,7 +157,7 @@ impl Menu {
     }
 
     /// Generates a step that begins one gap after `now`.
-    pub(crate) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, BadFault> {
+    pub(in crate::nemesis) fn step(&self, fault: &Fault, now: Duration, dice: &mut Dice) -> Result<Step, BadFault> {
         let target = match (&fault.aim, fault.action == Action::Ring) {
             (Aim::Fixed(Target::All), true) => dice.order(self.nodes),
             (_, true) => return Err(BadFault::Rule("a ring consists of all nodes, so it takes no target")),

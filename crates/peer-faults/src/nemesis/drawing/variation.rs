@@ -104,7 +104,7 @@ fn varied(menu: &Menu, seed: u64, Extras { guide, lane, ambush }: Extras<'_>) ->
 
 pub(crate) struct Round<'a> {
     pub(crate) menu: &'a Menu,
-    pub(crate) dice: Dice,
+    pub(in crate::nemesis) dice: Dice,
     pub(crate) guide: Option<&'a mut Guide>,
 }
 

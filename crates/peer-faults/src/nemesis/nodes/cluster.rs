@@ -17,7 +17,7 @@ pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Peer>,
     pub(crate) scope: Scope,
     pub(crate) net: Option<Net>,
-    pub(crate) customs: Customs,
+    pub(in crate::nemesis) customs: Customs,
 }
 
 impl Cluster {
