@@ -1,4 +1,4 @@
-//! Runs SQL through `psql`.
+//! Runs SQL through `psql`, which already knows every method of authentication and the syntax of dumps.
 
 use std::path::PathBuf;
 use std::process::Command;
