@@ -382,8 +382,8 @@ impl Peer {
     ///
     /// # How much is kept
     /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
-    /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer`. The report of a
-    /// failed test has only the newest output.
+    /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer` and its test. The
+    /// report of a failed test has only the newest output, and may lack the 2 MiB before a loss.
     ///
     /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the disk are free, or
     /// `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept. A loss is never silent:

@@ -8,14 +8,20 @@ use peer_base::util::mutex::Mutex;
 
 use super::journal::{Journal, Loss, Source};
 
-/// Consecutive records of one source.
+/// The bytes of one read from a peer's output.
 #[derive(Clone)]
 pub struct Excerpt {
-    journal: Arc<Mutex<Journal>>,
-    pub(crate) range: Range<u64>,
+    storage: Storage,
     pub(super) source: Source,
     /// Whether the first byte continues a line.
     pub(super) is_within_line: bool,
+}
+
+#[derive(Clone)]
+enum Storage {
+    Journal(Arc<Mutex<Journal>>, Range<u64>),
+    /// For output that no journal keeps.
+    Own(Arc<[u8]>),
 }
 
 impl Excerpt {
@@ -29,19 +35,34 @@ impl Excerpt {
     ) -> (Self, Option<Loss>) {
         let (start, is_within_line) = (locked.end(), locked.is_within_line(source));
         let loss = locked.push(source, time, bytes);
-        (Self { journal: Arc::clone(journal), range: start..locked.end(), source, is_within_line }, loss)
+        let storage = if locked.is_whole() {
+            Storage::Journal(Arc::clone(journal), start..locked.end())
+        } else {
+            Storage::Own(bytes.into())
+        };
+        (Self { storage, source, is_within_line }, loss)
     }
 
-    /// Stores `bytes` in a journal of their own.
+    /// Keeps `bytes` without a journal.
     pub(crate) fn apart(source: Source, bytes: &[u8]) -> Self {
-        let journal = Arc::<Mutex<Journal>>::default();
-        Self::append(&journal, &mut journal.lock(), source, Duration::ZERO, bytes).0
+        Self { storage: Storage::Own(bytes.into()), source, is_within_line: false }
+    }
+
+    /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that journal alive.
+    pub(super) fn detach(&mut self) {
+        if let Ok(bytes) = self.read() {
+            self.storage = Storage::Own(bytes.into());
+        }
     }
 
     pub(super) fn read(&self) -> Result<Vec<u8>, Loss> {
-        let (mut bytes, mut rest) = (Vec::new(), self.range.clone());
+        let (journal, mut rest) = match &self.storage {
+            Storage::Journal(journal, range) => (journal, range.clone()),
+            Storage::Own(bytes) => return Ok(bytes.to_vec()),
+        };
+        let mut bytes = Vec::new();
         while !rest.is_empty() {
-            let records = self.journal.lock().read(rest.clone())?;
+            let records = journal.lock().read(rest.clone())?;
             for record in records.iter() {
                 rest.start += record.size();
                 bytes.extend_from_slice(record.bytes);

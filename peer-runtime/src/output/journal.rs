@@ -4,7 +4,7 @@
 //! The journal is a sequence of records. Each record consists of a header, which says who wrote it, and the bytes of one
 //! note or of one read from the peer's output. A *position* is a byte offset into this sequence.
 //!
-//! It is the only store of output: the test's readers, the last lines in an error and the report all read it.
+//! The test's readers, the last lines in an error and the report all read the journal.
 
 use std::fs::{self, File};
 use std::io;
@@ -36,7 +36,7 @@ const HEADER: usize = 1 + 8 + 2;
 const BATCH: usize = 64 << 10;
 
 /// Who wrote a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Source {
     /// All output of the process, or its standard output alone if standard error is separate.
     Console,
@@ -118,6 +118,11 @@ impl Journal {
         self.starts.iter().copied().filter(|start| *start < end).chain([end]).collect()
     }
 
+    /// Whether no output has been lost.
+    pub(super) fn is_whole(&self) -> bool {
+        self.loss.is_none()
+    }
+
     /// Whether the next bytes of `source` continue a line.
     pub(super) fn is_within_line(&self, source: Source) -> bool {
         self.is_within_line.get(source as usize) == Some(&true)
@@ -125,7 +130,7 @@ impl Journal {
 
     /// Appends output. Returns a `Loss` if this call is the first to lose output.
     pub(crate) fn push(&mut self, source: Source, time: Duration, bytes: &[u8]) -> Option<Loss> {
-        let was_whole = self.loss.is_none();
+        let was_whole = self.is_whole();
         for bytes in bytes.chunks(LONGEST) {
             if self.segments[1].records.len() + HEADER + bytes.len() > SEGMENT {
                 self.rotate();

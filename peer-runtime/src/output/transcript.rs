@@ -1,8 +1,8 @@
 //! The transcript of a scope: the output of all its peers in its common order, with the origin's notes.
 //!
-//! It keeps only references into the journals of the peers, and makes the lines when a report asks for them.
+//! It keeps references into the journals of the peers, and makes the lines when a report asks for them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -201,31 +201,54 @@ impl Transcript {
         state.log.push(Logged { at, node: node.to_owned(), is_shown, content, lines }, size);
     }
 
+    /// Releases the journals. Call it when the scope forgets its peers, because the log may last until the process exits.
+    pub(crate) fn detach(&self) {
+        for logged in self.state.lock().log.iter_mut() {
+            if let Content::Output(stored) = &mut logged.content {
+                stored.detach();
+            }
+        }
+    }
+
     /// The logged lines, oldest first.
     pub(crate) fn kept(&self) -> Vec<Line> {
-        self.read(Duration::ZERO, false)
+        self.read(Duration::ZERO, false, usize::MAX)
     }
 
     /// Returns the logged lines, followed by the lines that `others` have logged since this transcript was created. If
-    /// `last` is true, also empties the log.
-    pub(crate) fn kept_with<'a>(&self, others: impl IntoIterator<Item = &'a Self>, last: bool) -> Vec<Line> {
-        let mut lines = self.read(Duration::ZERO, last);
+    /// `last` is true, also empties the log. Only the `newest` own lines are certain to be included.
+    pub(crate) fn kept_with<'a>(
+        &self,
+        others: impl IntoIterator<Item = &'a Self>,
+        last: bool,
+        newest: usize,
+    ) -> Vec<Line> {
+        let mut lines = self.read(Duration::ZERO, last, newest);
         for other in others {
-            lines.extend(other.read(self.since.saturating_duration_since(other.since), false));
+            lines.extend(other.read(self.since.saturating_duration_since(other.since), false, usize::MAX));
         }
         lines
     }
 
     /// Makes the lines since the time `begun`, and counts their times from there.
-    fn read(&self, begun: Duration, last: bool) -> Vec<Line> {
+    fn read(&self, begun: Duration, last: bool, newest: usize) -> Vec<Line> {
         let mut state = self.state.lock();
         let (mut splitters, mut dropped) = (Splitters::new(state.live.longest), state.lines);
         let mut has_gap = state.log.dropped() > 0;
-        let log: Vec<_> = if last { state.log.take().0 } else { state.log.iter().cloned().collect() };
+        let mut log: Vec<_> = if last { state.log.take().0 } else { state.log.iter().cloned().collect() };
         if last {
             state.lines = 0;
         }
         drop(state);
+        let mut behind = 0;
+        let is_enough = |logged: &Logged| {
+            behind += logged.lines;
+            behind > newest
+        };
+        let first = log.iter().rposition(is_enough).unwrap_or(0);
+        has_gap |= log.drain(..first).count() > 0;
+        // The streams that have been read without a gap.
+        let mut followed = HashSet::new();
         // The gap is the time of the first entry behind the last missing one.
         let (mut all, mut gap) = (Vec::new(), None);
         for Logged { at, node, is_shown, content, lines } in log {
@@ -233,12 +256,13 @@ impl Transcript {
             if let Content::Output(stored) = &content {
                 let Ok(read) = stored.read() else {
                     splitters.of_nodes.remove(&node);
+                    followed.remove(&(node, stored.source));
                     (has_gap, gap) = (true, None);
                     continue;
                 };
                 bytes = read;
-                // Leave out the rest of a line whose beginning is gone, unless there is nothing else.
-                if stored.is_within_line && lines > 1 && !splitters.of_nodes.contains_key(&node) {
+                // Leave out the rest of a line whose beginning is gone, unless that line fills the whole read.
+                if followed.insert((node.clone(), stored.source)) && has_gap && stored.is_within_line && lines > 0 {
                     splitters.of(&node).is_cut[stored.source as usize] = true;
                     dropped += 1;
                 }

@@ -124,6 +124,7 @@ impl Console {
         if journal.processes() != self.number {
             return (Excerpt::apart(source, bytes), None);
         }
+        let start = end.position;
         let (stored, loss) = Excerpt::append(&self.journal, &mut journal, source, time, bytes);
         (end.position, end.behind_mark) = (journal.end(), end.behind_mark + bytes.len());
         if end.behind_mark >= tail::KEPT {
@@ -131,7 +132,7 @@ impl Console {
         }
         if source != Source::Note {
             end.splitter.skip(source, time, bytes);
-            end.withheld = Some(stored.range.start);
+            end.withheld = Some(start);
         }
         (stored, loss)
     }

@@ -33,6 +33,10 @@ impl<T> BoundedLog<T> {
         self.entries.iter().map(|(entry, _)| entry)
     }
 
+    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.entries.iter_mut().map(|(entry, _)| entry)
+    }
+
     /// How many entries were dropped since the last [`take`](Self::take).
     pub(crate) fn dropped(&self) -> usize {
         self.dropped

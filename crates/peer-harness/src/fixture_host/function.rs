@@ -105,10 +105,7 @@ impl FunctionHost {
             }
             Request::Check { began, policy, .. } => wire::send(stream, &self.check(Some(began), policy)),
             Request::CheckRest { policy } => wire::send(stream, &self.check(None, policy)),
-            Request::Output => {
-                let lines = self.scope.output(&[], false);
-                wire::send(stream, &&lines[lines.len().saturating_sub(LAST_LINES)..])
-            }
+            Request::Output => wire::send(stream, &self.scope.newest_output(&[], false, LAST_LINES)),
             Request::Keep => {
                 self.has_failed_user.store(true, Ordering::SeqCst);
                 if !self.has_only_prepared() {

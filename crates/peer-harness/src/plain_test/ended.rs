@@ -74,9 +74,8 @@ pub(super) fn add(mut test: EndedTest) {
     }
     let has_peers = std::mem::take(&mut test.outcome).peers.has_any();
     // Free the output, unless a peer outlives the test and may still print.
-    let mut output = scope.output(&[], !scope.is_needed());
+    let last = scope.newest_output(&[], !scope.is_needed(), UNDECIDED_LINES);
     if has_peers && !test.seems_failed() {
-        let last = output.split_off(output.len().saturating_sub(UNDECIDED_LINES));
         WAITING.lock().outputs.push((scope.name().to_owned(), last));
     }
     if !test.seems_failed() {

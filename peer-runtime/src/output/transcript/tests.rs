@@ -29,7 +29,7 @@ fn a_report_has_the_lines_that_were_shown_live() {
     a(Source::Console, "o\nlast");
     transcript.flush();
     let expected = ["a | one", "a | between", "b | [peer] killed", "b | unfinished", "a | two", "a | last"];
-    let kept = transcript.kept_with([], true);
+    let kept = transcript.kept_with([], true, usize::MAX);
     assert_eq!(texts(&kept), expected);
     assert_eq!(*shown.lock(), expected[..4]);
     assert_eq!(kept.iter().position(|line| !line.is_shown), Some(4));
@@ -48,7 +48,7 @@ fn every_line_is_whole_or_counted_as_dropped() {
         let numbers: Vec<usize> = kept[1..].iter().map(|line| line.text.trim_end().parse().unwrap()).collect();
         assert_eq!(kept[0].text, format!("({} earlier lines were dropped)", numbers[0]));
         assert_eq!(numbers, (numbers[0]..6_000).collect::<Vec<_>>());
-        assert!(numbers.len() > 1_000);
+        assert!(numbers.len() > 3_500);
     }
 }
 
@@ -60,4 +60,33 @@ fn the_end_of_an_endless_line_is_kept() {
     transcript.flush();
     let kept: Vec<_> = transcript.kept().into_iter().map(|line| line.text).collect();
     assert_eq!(kept, ["(earlier output was dropped)".to_owned(), "y".repeat(1_000), "z".repeat(1_000)]);
+}
+
+#[test]
+fn a_peer_that_outlives_its_scope_completes_its_line() {
+    let transcript = Transcript::of_test(None);
+    let print = printer(&transcript, "a", Journal::default());
+    print(Source::Console, "loading... ");
+    transcript.flush();
+    print(Source::Console, "FATAL\nbye\n");
+    assert_eq!(texts(&transcript.kept()), ["a | loading... ", "a | FATAL", "a | bye"]);
+}
+
+#[test]
+fn the_newest_lines_need_no_older_reads() {
+    let transcript = Transcript::of_test(None);
+    let print = printer(&transcript, "a", Journal::default());
+    ["1\n2", "2\n3", "3\n", "44\n"].iter().for_each(|text| print(Source::Console, text));
+    assert_eq!(texts(&transcript.kept_with([], false, 2)), ["(2 earlier lines were dropped)", "a | 33", "a | 44"]);
+}
+
+#[test]
+fn a_detached_transcript_keeps_the_lines_and_not_the_journal() {
+    let (transcript, journal) = (Transcript::of_test(None), Arc::<Mutex<Journal>>::default());
+    let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), Source::Console, Duration::ZERO, b"up\n");
+    transcript.printed("a", b"up\n", stored);
+    assert_eq!(Arc::strong_count(&journal), 2);
+    transcript.detach();
+    assert_eq!(Arc::strong_count(&journal), 1);
+    assert_eq!(texts(&transcript.kept()), ["a | up"]);
 }

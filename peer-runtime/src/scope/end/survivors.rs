@@ -157,6 +157,7 @@ impl Scope {
     pub fn forget_peers(&self) {
         drop(self.view_before_teardown());
         self.0.peers.clear(Survivor::matters);
+        self.0.transcript.detach();
         // Shut the test network down only now. If a peer crashes while it is being stopped, the report still needs the
         // packet capture.
         self.network().end();

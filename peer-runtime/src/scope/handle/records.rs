@@ -193,10 +193,17 @@ impl Scope {
     /// Returns the output of the peers of this scope and of the scopes in `others`, merged by time with the panics of
     /// this scope's threads. If `last` is true, later panics are printed instead of recorded.
     pub fn output(&self, others: &[Self], last: bool) -> Vec<Line> {
-        let mut lines = self.0.transcript.kept_with(others.iter().map(|other| &*other.0.transcript), last);
+        self.newest_output(others, last, usize::MAX)
+    }
+
+    /// Like [`output`](Self::output), but reads and returns only the `newest` lines.
+    pub fn newest_output(&self, others: &[Self], last: bool, newest: usize) -> Vec<Line> {
+        let mut lines = self.0.transcript.kept_with(others.iter().map(|other| &*other.0.transcript), last, newest);
         lines.extend(self.0.records.panics.take(last));
         // The sort is stable, so lines with the same timestamp keep their order.
         sort::by_key(&mut lines, |line| line.at);
+        lines.drain(..lines.len().saturating_sub(newest));
+        lines.shrink_to_fit();
         lines
     }
 }
