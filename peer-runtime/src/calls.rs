@@ -1,6 +1,7 @@
 //! The traffic with a running peer: `send` writes calls, messages and input, and `connection` reads replies and output.
 //!
-//! It may use all subjects up to `state`. It neither starts nor stops a peer.
+//! It may use `state`, and the subjects before that one in `lib.rs`.
+//! It neither starts nor stops a peer.
 
 pub mod backtraces;
 mod barrier;

@@ -1,7 +1,8 @@
 //! Peers that are Erlang nodes. They use the same control process and call mechanism as other peers. This subject adds
 //! their command line, their connection, the start of applications, and the formatting of exceptions.
 //!
-//! It may use all subjects up to `calls`. Without the feature `erlang`, `none.rs` stands in for it.
+//! It may use `calls`, and the subjects before that one in `lib.rs`.
+//! Without the feature `erlang`, `none.rs` stands in for it.
 
 mod calls;
 mod command;

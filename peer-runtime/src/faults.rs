@@ -1,6 +1,6 @@
 //! The interface through which `peer-faults` adds networks, simulated disks and clocks to peers.
 //!
-//! That crate registers itself in a link-time table. So this crate is the same with and without the feature `faults`.
+//! `peer-faults` registers in a link-time table. So `peer-runtime` is the same with and without the feature `faults`.
 //!
 //! `Clock`, `Disk` and `Endpoint` are in this crate, because methods of `Peer` and `StartOptions` name them. Without the
 //! feature, `peer` hides these types, but the methods remain.

@@ -5,7 +5,7 @@
 //! In the origin, local pipes represent a process on another host. So the control task and the reader of the connection
 //! treat it like a local process.
 //!
-//! It may use `resources`, `options`, `process` and `link`. It knows no peer.
+//! It may use `resources`, `options`, `process` and `link`. It cannot see the `state` of a peer.
 
 #[cfg(hosts)]
 mod command;

@@ -3,7 +3,8 @@
 //! Use this crate only through the `peer` crate, because this crate's interface changes without notice. Its modules
 //! are public for `peer-harness` and `peer-faults`.
 //!
-//! Each module below is one subject, and imports only the modules that are declared before it.
+//! The modules from `resources` to `scope` are the subjects. Each may use `util`, `os`, and those earlier subjects that
+//! its documentation names.
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod util;

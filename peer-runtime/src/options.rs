@@ -1,7 +1,7 @@
 //! What a user can ask of a start: the options, their value types and their validation. Options that also exist in OTP
 //! keep their OTP names.
 //!
-//! It uses only `os`, and starts nothing.
+//! It uses no other subject, and starts nothing.
 
 use std::ffi::{OsStr, OsString};
 use std::fmt;
@@ -79,6 +79,7 @@ pub(crate) type PostProcess = Arc<dyn Fn(Vec<OsString>) -> Vec<OsString> + Send 
 #[derive(Clone, Default)]
 #[must_use = "options have no effect until you pass them to a function that starts a peer"]
 pub struct StartOptions {
+    // A new option also needs a row in `Display`, which reports show.
     #[doc(hidden)]
     pub name: Option<String>,
     pub(crate) longnames: Option<bool>,
@@ -168,7 +169,7 @@ impl StartOptions {
 
     /// Sets what happens when the peer goes down by itself. Default: [`PeerDown::Stop`]. OTP's `peer_down`.
     ///
-    /// To expect a crash, await [`Peer::gone`](crate::Peer::gone) instead.
+    /// To expect a crash, leave this option unset and await [`Peer::gone`](crate::Peer::gone).
     ///
     /// By default, a test fails if a linked peer crashed and the test did not notice. Setting `peer_down` to any value,
     /// even `Stop`, replaces that check for this peer: with `Stop` or `Continue`, such a crash is only a warning. To
@@ -302,8 +303,6 @@ impl StartOptions {
     /// has no calls, mailboxes or barriers. A wrapper command must replace itself with the program, as
     /// `("prlimit", ["--nofile=77", "mydb"])` and `("sh", ["-c", "exec ..."])` do. OTP has no such option.
     ///
-    /// To run a tool to its end and get its output, use [`run`](crate::run).
-    ///
     /// A name that is not in `PATH` is also looked up in the `sbin` directories, unless the options change `PATH`.
     ///
     /// [`ready`](Self::ready) sets when the program counts as started. [`stop`](crate::Peer::stop) ends the program
@@ -312,7 +311,7 @@ impl StartOptions {
     /// A program without `ready` is a *tool*, which is meant to exit. Its exit with status 0 is silent. If the test has
     /// read its output, another exit status is only a [warning](crate::Warning::Exit), unless it comes from a panic, an
     /// exception or a crash signal. `output`, `all_output`, `next_line`, `wait_for_line` and `end_input` count as
-    /// reading.
+    /// reading. To run a tool to its end and get its output, use [`run`](crate::run).
     ///
     /// The start fails with `is_boot_failed` if the program cannot run or ends before it is ready. It fails with
     /// `is_bad_option` if you also set an option that applies only to nodes: `exec`, `connection`, `detached` or

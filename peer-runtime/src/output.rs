@@ -1,7 +1,7 @@
 //! What peers print. The `journal` of a peer stores the bytes; a `line_reader` serves the waits of a test from it, and
 //! the `transcript` of a scope its report. `crashes` finds crash reports while the bytes arrive.
 //!
-//! It may use `resources`. It knows no peer, and decides no verdict.
+//! It may use `resources`. It cannot see the `state` of a peer, and decides no verdict.
 
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod crashes;

@@ -1,7 +1,7 @@
 //! The processes on this machine: their command lines (`launch`), the builds of their programs, and the origin's
 //! `client` of the keeper.
 //!
-//! It may use `resources`, `options` and `output`. It knows no peer.
+//! It may use `resources`, `options` and `output`. It cannot see the `state` of a peer.
 
 pub(crate) mod build;
 pub mod client;

@@ -1,7 +1,8 @@
 //! Detects when a peer has finished starting. This applies to peers that are not nodes, called *programs* here, and to
 //! nodes with the option `ready`.
 //!
-//! It may use all subjects up to `calls`. `control` acts on its result.
+//! It may use `calls`, and the subjects before that one in `lib.rs`.
+//! `control` acts on its result.
 
 use std::io;
 use std::os::fd::OwnedFd;

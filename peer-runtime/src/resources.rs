@@ -1,6 +1,6 @@
 //! The directories, ports, slots and segments that a scope owns on this machine.
 //!
-//! It uses only `util` and `os`.
+//! It uses no other subject.
 
 mod annex;
 mod disposable;

@@ -1,6 +1,7 @@
 //! Describes a peer for the reader of a report. This is where `peer-harness` gets the facts about a peer.
 //!
-//! It may use all subjects up to `erlang`. It collects facts, and `peer-report` ranks them.
+//! It may use `erlang`, and the subjects before that one in `lib.rs`.
+//! It collects facts, and `peer-report` ranks them.
 
 use std::fmt;
 use std::sync::Arc;

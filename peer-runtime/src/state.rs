@@ -1,7 +1,8 @@
 //! What the origin knows of a peer. A `handle` lasts across restarts, and each process is an `incarnation`, whose
-//! `machine` decides the steps of its life without I/O.
+//! `machine` decides the steps of its life without I/O. Its `timeline` records the past, for reports.
 //!
-//! It may use all subjects up to `faults`. It sees a scope only through the traits `Owner` and `Adopter`.
+//! It may use `faults`, and the subjects before that one in `lib.rs`.
+//! It sees a scope only through the traits `Owner` and `Adopter`.
 
 pub(crate) mod address;
 pub(crate) mod boot_failure;

@@ -58,12 +58,12 @@ impl Peer {
     /// [`edit_args`](StartOptions::edit_args) can remove an argument. The old process is stopped according to the old
     /// `shutdown` option.
     ///
-    /// The peer keeps its name, address, ports, directory, disk and clock. The following options therefore keep their values
-    /// if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`, `own_dir`,
-    /// `clock`, `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable `PEER_IP`, and the host that a wrapper command such as
-    /// `ssh` connects to. `ports` can add new port names, but cannot change a number. `ready` and the executable
-    /// (`exec`, `program` or `erlang`, with its `release`) also keep their values if omitted, but they can be changed.
-    /// Any other option that is omitted has its default.
+    /// The peer keeps its name, address, ports, directories, user, disk and clock. The following options therefore keep
+    /// their values if omitted, and cannot be changed: `name`, `host`, `longnames`, `on`, `network`, `current_dir`,
+    /// `own_dir`, `own_tmp`, `user`, `clock`, `clock_at`, `disk`, `fillable`, `incremental_syncs`, the variable
+    /// `PEER_IP`, and the host that a wrapper command such as `ssh` connects to. `ports` can add new port names, but
+    /// cannot change a number. `ready` and the executable (`exec`, `program` or `erlang`, with its `release`) also keep
+    /// their values if omitted, but they can be changed. Any other option that is omitted has its default.
     ///
     /// [`files`](StartOptions::files) only adds new files. It does not overwrite existing files, and does not restore
     /// files that the peer has deleted.

@@ -1,4 +1,6 @@
 //! The options that a restart cannot change. An omitted option keeps its old value, and a different value is rejected.
+//!
+//! The documentation of `Peer::restart_with` lists them.
 
 use std::fmt::Debug;
 

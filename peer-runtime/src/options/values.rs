@@ -52,7 +52,7 @@ impl Connection {
 /// Mirrors OTP's `peer_down`. The policy also applies after [`Peer::kill`](crate::Peer::kill), but then `Crash` does
 /// not fail the test.
 ///
-/// To expect a crash, await [`Peer::gone`](crate::Peer::gone) instead.
+/// Most tests need none of these: to expect a crash, await [`Peer::gone`](crate::Peer::gone).
 ///
 /// ```
 /// use peer::prelude::*;

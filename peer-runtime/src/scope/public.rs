@@ -13,8 +13,9 @@ use super::handle;
 /// scoped threads, `spawn_blocking`, and the threads that those start. A thread of a shared pool can work for a test by
 /// calling [`enter`](Self::enter). A program that is not a test has one scope, which ends with the program.
 ///
-/// These threads also share one `priv_dir()`, and a retry does not undo the crashes of their peers. If one test has
-/// started a thread of a pool, `allow` on that thread applies to that test.
+/// In a process with several tests, the jobs of a shared pool that do not call `enter` belong to no test. They share
+/// one scope and one `priv_dir()`, and a retry does not undo the crashes of their peers. If one test has started a
+/// thread of a pool, `allow` on that thread applies to that test.
 ///
 /// ```
 /// use peer::prelude::*;

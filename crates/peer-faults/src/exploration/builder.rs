@@ -104,7 +104,7 @@ const MOST_STATES_PER_SYNC: usize = 10_000;
 /// Each crash point lists the whole directory and reads each small file, and each state is a full copy of the
 /// directory. So the time grows with the number of syncs times the number of files.
 ///
-/// A state has no sockets and no pipes. A write with `O_SYNC` or `O_DSYNC` is no crash point.
+/// A crash state contains no sockets or pipes. A write with `O_SYNC` or `O_DSYNC` does not create a crash point.
 ///
 /// # The check
 ///

@@ -134,9 +134,11 @@ const RECOVERY: Duration = Duration::from_secs(30);
 /// A test runs only once if it has `#[should_panic]`, plays a fixed schedule, or does not own the nodes of its nemesis. In
 /// a `sequence`, its rounds run one at a time.
 ///
-/// The number of clients stays, because a test may tie a node or a state to each rank. All invalid histories of a test
-/// are one finding, and so are all its stalls. `cargo test` passes no signal on: if only cargo gets one, the campaign
-/// is killed. Its bundles then stay, but its summary says `running`.
+/// A campaign does not vary the number of clients, because a test may tie a node or a state to each rank. It counts all
+/// invalid histories of a test as one finding, and all stalls as another.
+///
+/// `cargo test` passes no signal on: if only cargo gets one, the campaign is killed. Its bundles then stay, but its
+/// summary says `running`.
 #[must_use = "a nemesis does nothing until `run` is awaited"]
 pub struct Nemesis<'a> {
     nodes: Vec<Peer>,
@@ -278,8 +280,8 @@ impl<'a> Nemesis<'a> {
     /// Plays a fixed schedule, given as the text of a schedule file, such as `include_str!("shrunk.txt")`.
     /// `PEER_NEMESIS` overrides it.
     ///
-    /// Its waits and durations are at most 7 days. Without `repeat`, a line with `where` silently keeps its ranks if
-    /// its role has no node.
+    /// Each wait and duration in a schedule is at most 7 days. In a schedule without `repeat`, a line with `where`
+    /// silently keeps its ranks if its role has no node.
     ///
     /// The schedule replaces the configured faults, their timing, the seed, and the duration of the run. It can
     /// name the [custom faults](Fault::custom) among the configured ones.

@@ -250,13 +250,13 @@ impl Fault {
     /// started. After `end`, the nemesis restarts a node that is still down. For any other fault,
     /// [`run`](super::Nemesis::run) fails.
     ///
-    /// Outside a nemesis, expect an exit with [`Peer::gone`].
-    ///
     /// A node may take a moment to exit. So `end` waits until the node is down, or until 5 s after `begin` has
     /// returned. A shorter [`recovery`](super::Nemesis::recovery) shortens that time.
     ///
     /// If another fault overlaps this one, the node may learn late that it has to exit. It may then do so until no
     /// fault has been in effect for 5 s. The test prints a warning if such a late exit has another status than 0.
+    ///
+    /// Outside a nemesis, expect an exit with [`Peer::gone`].
     pub fn stops_node(self) -> Self {
         Self { stops_node: true, ..self }
     }

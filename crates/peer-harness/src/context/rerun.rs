@@ -14,8 +14,6 @@
 //! such as `RUSTFLAGS`, and no toolchain. A nextest archive does not record the features of its build.
 //!
 //! There is no command for a hook, for a doctest, or for a test that ran after others of its `sequence`.
-//!
-//! A hook, a doctest and a later test of a `sequence` have no such command.
 
 use std::env;
 use std::path::Path;

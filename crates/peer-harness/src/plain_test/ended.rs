@@ -1,8 +1,8 @@
 //! Stores the evidence of finished plain tests until the process exits.
 //!
-//! If the run fails, all plain tests keep their directories. Those that seem to have passed keep only 256 MiB together,
-//! and nothing on other hosts. A test that has passed after a panic, as with `#[should_panic]`, then leaves a bundle,
-//! too.
+//! If the run fails, plain tests keep their directories. For those that seem to have passed, the limit is 256 MiB in
+//! total, and nothing is kept on other hosts. A test that has passed after a panic, as with `#[should_panic]`, then
+//! leaves a bundle, too.
 
 use std::path::{Path, PathBuf};
 

@@ -1,6 +1,6 @@
 //! Chooses the one process of a run that prints a line.
 //!
-//! So the line about an unused variable speaks only for the first test process that ends.
+//! The line about an unused variable describes only the first test process that ends.
 
 use std::{fs, io};
 

@@ -1,4 +1,8 @@
-//! The state of a node when its test failed, and what the test had done to it. Times count from the start of the attempt.
+//! The state of a node when its test failed, and what the test had done to it. Times count from the start of the
+//! attempt.
+//!
+//! `snapshot/standing.rs` of `peer-runtime` fills these fields. The harness passes them on (`outcome/standings.rs`),
+//! but of a shared server it knows only the resources and processes.
 
 use std::net::IpAddr;
 use std::ops::Range;
@@ -28,6 +32,7 @@ pub struct Standing {
     pub ports: Vec<Port>,
     /// `None` if the node does not run on this machine.
     pub limits: Option<Limits>,
+    /// Only those among the newest activities, which the timeline keeps.
     pub boots: Vec<Range<Duration>>,
     /// When the test asked the node to stop.
     pub stops: Vec<Duration>,

@@ -94,7 +94,7 @@ pub(super) const FORMATS: &[Format] = &[
     Format { markers: &["Sanitizer: "], parse: sanitizer },
     Format {
         markers: &[": runtime error: "],
-        parse: |line| whole_if(is_source_location(line.before), Sanitizer, Survives, line),
+        parse: |line| whole_if(has_line_and_column(line.before), Sanitizer, Survives, line),
     },
     Format {
         markers: &["WARNING: DATA RACE"],
@@ -233,7 +233,7 @@ fn sanitizer(MarkedLine { whole, before, .. }: MarkedLine<'_>) -> Option<(Report
     Some((Report::new(Sanitizer, fate, message), Rest::Summary))
 }
 
-fn is_source_location(text: &str) -> bool {
+fn has_line_and_column(text: &str) -> bool {
     let mut parts = text.rsplitn(3, ':');
     parts.by_ref().take(2).all(|part| part.parse::<u32>().is_ok()) && parts.next().is_some_and(|it| !it.contains(": "))
 }

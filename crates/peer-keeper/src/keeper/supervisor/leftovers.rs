@@ -5,8 +5,8 @@
 //! The kernel records only the pid of a segment's creator, which proves nothing once that process has been reaped. So
 //! the keeper looks for new segments before it signals or reaps a process, and now and then in between.
 //!
-//! A segment stays with the portable back end, if the keeper and the origin are killed together, or if a child that has
-//! created it exits within a second.
+//! A segment is not removed in three cases: the back end is the portable one, the keeper and the origin are killed
+//! together, or the child that created it exits within a second.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
