@@ -191,7 +191,7 @@ impl Forwarder {
     }
 
     /// Resets the `local` side of a TCP connection. A RST must carry the exact sequence number, so this first sends one
-    /// of the [`PROBES`]. If the host answers, [`rejects`](Self::rejects) sends the RST.
+    /// of the [`PROBES`]. If the host answers, `rejects` sends the RST.
     pub fn reset(
         &mut self,
         host: u8,

@@ -9,7 +9,7 @@ use peer_runtime::options::{Endpoint, NamedPorts, StartOptions};
 use peer_runtime::scope::{self, Scope};
 
 /// Describes a node of a `#[peer_test]` before the node starts. A start option that is written as a closure receives a
-/// `Member` as its argument, and so does the closure of [`cluster`](crate::api::cluster()).
+/// `Member` as its argument, and so does the closure of [`cluster`](crate::cluster()).
 ///
 /// Needs the feature `test`.
 ///

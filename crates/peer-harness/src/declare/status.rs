@@ -43,7 +43,7 @@ pub enum TestStatus {
     },
     /// The test exceeded its timetrap. The value is the time limit.
     TimedOut(Duration),
-    /// The test or its `#[init_per_testcase]` hook called [`skip`](crate::api::skip), or that hook failed.
+    /// The test or its `#[init_per_testcase]` hook called [`skip`](crate::skip), or that hook failed.
     Skipped(String),
 }
 

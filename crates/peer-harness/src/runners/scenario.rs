@@ -19,7 +19,7 @@ use crate::{ending, plain_test};
 pub enum ScenarioResult {
     /// The scenario has passed.
     Passed,
-    /// The scenario has called [`skip`](crate::api::skip) with this reason.
+    /// The scenario has called [`skip`](crate::skip) with this reason.
     Skipped(String),
     /// The scenario has failed. This is its report, which begins with the first cause.
     Failed(String),

@@ -135,7 +135,7 @@ impl SubtreeKill {
         self.found.iter().map(|(pid, _)| *pid)
     }
 
-    /// Repeats [`step`](Self::step) until no process is found, or only processes that cannot be killed.
+    /// Repeats `step` until no process is found, or only processes that cannot be killed.
     pub fn finish(&mut self, mut find: impl FnMut() -> Vec<Found>) {
         loop {
             let found = self.step(&mut find);
