@@ -306,7 +306,7 @@ impl Peer {
 
     /// Returns the options that the peer was started with, or the options of the last
     /// [`restart_with`](Self::restart_with). They include the peer's name and the host or endpoint that was assigned to
-    /// it. A clone of these options can be used for another start.
+    /// it. A clone of these options can be used for another start, after this peer has ended or under another name.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -383,7 +383,8 @@ impl Peer {
     /// # How much is kept
     /// Up to 2 GiB of a peer's output are kept, over all its restarts. The newest 1 to 2 MiB are in memory. The rest is
     /// in a file without a name, beside the directories of the tests, and lasts as long as the `Peer` and its test. The
-    /// report of a failed test has only the newest output, and may lack the 2 MiB before a loss.
+    /// report of a failed test has only the newest output. If the file cannot be written, that output has a gap of
+    /// about 2 MiB.
     ///
     /// Output is lost beyond that limit, and if the file cannot be written: less than 64 MiB of the disk are free, or
     /// `ulimit -f` forbids it. The beginning and the newest 1 MiB are then kept. A loss is never silent:

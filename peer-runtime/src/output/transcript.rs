@@ -286,7 +286,7 @@ impl Transcript {
                 0 => "(earlier output was dropped)".to_owned(),
                 _ => format!("({dropped} earlier lines were dropped)"),
             };
-            let note = Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Note };
+            let note = Line { at, node: String::new(), text, is_shown: self.is_live(), kind: LineKind::Gap(dropped) };
             all.insert(all.partition_point(|line| line.at < at), note);
         }
         all

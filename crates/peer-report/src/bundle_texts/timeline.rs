@@ -81,9 +81,7 @@ pub(super) fn json(result: &Rendered<'_>, sorted: &[Sorted]) -> String {
         }
     }
     let dropped = last.output.len() - result.details.output.len();
-    if dropped > 0 {
-        events.push(Event::new(Duration::ZERO, "note", format!("[peer] the first {dropped} lines are left out")));
-    }
+    events.extend(result.details.left_out().map(|note| Event::new(Duration::ZERO, "note", note)));
     events.extend(result.details.output.iter().zip(&sorted[dropped..]).map(|(line, it)| output(line, *it, &reported)));
     events.extend(last.bundle.test.iter().map(|activity| of_test(activity, &last.labels)));
     events.push(Event::new(last.bundle.seen_at, "failure", &result.headline));
@@ -118,7 +116,7 @@ fn output<'a>(line: &'a Line, sorted: Sorted, reported: &[Location]) -> Event<'a
     let kind = match line.kind {
         LineKind::Fault => "fault",
         _ if places::of_panic(&line.text).is_some_and(|at| reported.contains(&at)) => "panic",
-        LineKind::Note => "note",
+        LineKind::Note | LineKind::Gap(_) => "note",
         LineKind::Output => "output",
     };
     let sorted = Some(sorted).filter(|_| line.kind == LineKind::Output);

@@ -27,12 +27,19 @@ pub enum LineKind {
     Note,
     /// A note written by this crate about a fault that the test injected.
     Fault,
+    /// A note that stands for this many dropped lines.
+    Gap(usize),
 }
 
 impl Line {
     /// The text of a note, without its prefix.
     pub fn note(&self) -> &str {
         self.text.strip_prefix(NOTE).unwrap_or(&self.text)
+    }
+
+    /// The number of lines that this one stands for.
+    pub(crate) fn count(&self) -> usize {
+        if let LineKind::Gap(lines) = self.kind { lines } else { 1 }
     }
 
     pub fn bytes(&self) -> usize {

@@ -59,6 +59,12 @@ impl<'a> Details<'a> {
         self.output.iter().filter(move |line| repeats || !line.is_shown)
     }
 
+    /// The note on the lines before `output`, which do not fit into a bundle.
+    pub(crate) fn left_out(&self) -> Option<String> {
+        let lines: usize = self.attempt.output.iter().rev().skip(self.output.len()).map(Line::count).sum();
+        (lines > 0).then(|| format!("[peer] the first {lines} lines are left out"))
+    }
+
     pub fn text(&self, palette: Palette) -> String {
         let note = self.attempt.bundle.rerun_note.as_ref().map(|note| format!("  {note}\n")).unwrap_or_default();
         let rerun = self.rerun.map(|command| format!("rerun: {command}\n{note}"));
@@ -170,14 +176,20 @@ impl<'a> Details<'a> {
         };
         let lines: Vec<&Line> = if self.is_brief { folded.iter().collect() } else { self.lines().collect() };
         // Whether the lines of the teardown are known yet depends on the runner.
-        let _ = match self.lines().filter(|line| self.failed_at.is_none_or(|at| line.at <= at)).count() {
+        let _ = match self
+            .lines()
+            .filter(|line| self.failed_at.is_none_or(|at| line.at <= at))
+            .map(Line::count)
+            .sum::<usize>()
+        {
             _ if lines.is_empty() => return String::new(),
-            all if all <= lines.len() => writeln!(text, ":"),
+            all if !self.is_brief || all <= lines.len() => writeln!(text, ":"),
             all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
         };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
         let what = if period.is_some() { "---- the wrong reply ----" } else { "---- the failure ----" };
         let mark = |at| format!("{} {}\n", time(at), palette.bad(what));
+        text.extend(self.left_out().map(|note| format!("{} {note}\n", time(Duration::ZERO))));
         let mut failed_at = period.map(|period| *period.end()).or(self.failed_at);
         for line in lines {
             text.extend(failed_at.take_if(|at| *at < line.at).map(mark));

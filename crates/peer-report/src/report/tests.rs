@@ -177,3 +177,16 @@ fn an_invalid_history_shows_the_time_before_its_wrong_reply() {
     let parts = ["cut 10", "cut 20", "cut 40", "cut 50", "early", "rolled back", "late"];
     assert_eq!(Vec::from_iter(parts.into_iter().filter(|it| text.contains(it))), ["cut 20", "cut 40", "rolled back"]);
 }
+
+#[test]
+fn a_bundle_counts_all_lines_that_it_leaves_out() {
+    let mut report = failed();
+    let gap = Line { kind: LineKind::Gap(700), ..line("", "dropped") };
+    report.attempts[0].output = vec![gap, line("a", "old"), line(&"a".repeat(4 << 20), "large"), line("a", "new")];
+    let texts =
+        bundle_texts::of(&report, &Run { executable: "it".to_owned(), is_retried: false, nextest_attempt: None });
+    for file in ["report.txt", "timeline.jsonl"] {
+        let (_, text) = texts.iter().find(|(name, _)| name == file).unwrap();
+        assert!(text.contains(" 702 lines") && text.contains("new"), "{text}");
+    }
+}
