@@ -22,6 +22,7 @@ enum Storage {
     Journal(Arc<Mutex<Journal>>, Range<u64>),
     /// For output that no journal keeps.
     Own(Arc<[u8]>),
+    Lost,
 }
 
 impl Excerpt {
@@ -50,24 +51,24 @@ impl Excerpt {
 
     /// Copies the bytes, so that this excerpt no longer keeps its journal and the file of that journal alive.
     pub(super) fn detach(&mut self) {
-        if let Ok(bytes) = self.read() {
-            self.storage = Storage::Own(bytes.into());
-        }
+        self.storage = self.read().map_or(Storage::Lost, |bytes| Storage::Own(bytes.into()));
     }
 
-    pub(super) fn read(&self) -> Result<Vec<u8>, Loss> {
+    /// Returns `None` if the journal has lost the bytes.
+    pub(super) fn read(&self) -> Option<Vec<u8>> {
         let (journal, mut rest) = match &self.storage {
             Storage::Journal(journal, range) => (journal, range.clone()),
-            Storage::Own(bytes) => return Ok(bytes.to_vec()),
+            Storage::Own(bytes) => return Some(bytes.to_vec()),
+            Storage::Lost => return None,
         };
         let mut bytes = Vec::new();
         while !rest.is_empty() {
-            let records = journal.lock().read(rest.clone())?;
+            let records = journal.lock().read(rest.clone()).ok()?;
             for record in records.iter() {
                 rest.start += record.size();
                 bytes.extend_from_slice(record.bytes);
             }
         }
-        Ok(bytes)
+        Some(bytes)
     }
 }

@@ -13,6 +13,7 @@ use peer_node::node::extension::NOTE;
 use peer_report::facts::line::{Line, LineKind};
 
 use super::excerpt::Excerpt;
+use super::journal::Source;
 use super::lines::{self, Splitter};
 use crate::util::bounded_log::BoundedLog;
 
@@ -23,7 +24,7 @@ mod tests;
 /// line.
 pub type Show = Arc<dyn Fn(Option<Arc<str>>, String) + Send + Sync>;
 
-/// The memory limit, in bytes, for the lines of a report.
+/// The memory limit, in bytes, for the lines of a report. A read without a line break costs as much as a line.
 const KEPT: usize = 16 << 20;
 /// The memory overhead of such a line: its structure, plus the allocator's overhead for two strings.
 const OVERHEAD: usize = size_of::<Line>() + 32;
@@ -65,6 +66,8 @@ struct Logged {
     content: Content,
     /// The number of lines that `content` completes.
     lines: usize,
+    /// Whether `content` ends within a line.
+    is_unfinished: bool,
 }
 
 #[derive(Clone)]
@@ -198,7 +201,8 @@ impl Transcript {
         };
         state.lines += lines;
         let size = text + lines.max(1) * (OVERHEAD + node.len());
-        state.log.push(Logged { at, node: node.to_owned(), is_shown, content, lines }, size);
+        let is_unfinished = bytes.last().is_some_and(|byte| *byte != b'\n');
+        state.log.push(Logged { at, node: node.to_owned(), is_shown, content, lines, is_unfinished }, size);
     }
 
     /// Releases the journals. Call it when the scope forgets its peers, because the log may last until the process exits.
@@ -245,16 +249,16 @@ impl Transcript {
             behind += logged.lines;
             behind > newest
         };
-        let first = log.iter().rposition(is_enough).unwrap_or(0);
+        let first = log.iter().rposition(is_enough).map_or(0, |at| oldest_unfinished(&log[..=at]).unwrap_or(at));
         has_gap |= log.drain(..first).count() > 0;
         // The streams that have been read without a gap.
         let mut followed = HashSet::new();
         // The gap is the time of the first entry behind the last missing one.
         let (mut all, mut gap) = (Vec::new(), None);
-        for Logged { at, node, is_shown, content, lines } in log {
+        for Logged { at, node, is_shown, content, lines, .. } in log {
             let mut bytes = Vec::new();
             if let Content::Output(stored) = &content {
-                let Ok(read) = stored.read() else {
+                let Some(read) = stored.read() else {
                     splitters.of_nodes.remove(&node);
                     followed.remove(&(node, stored.source));
                     (has_gap, gap) = (true, None);
@@ -291,6 +295,26 @@ impl Transcript {
         }
         all
     }
+}
+
+/// Returns the index of the entry that begins the oldest line which is unfinished at the end of `log`.
+fn oldest_unfinished(log: &[Logged]) -> Option<usize> {
+    let mut unfinished = Vec::<(usize, (&str, Source))>::new();
+    for (at, Logged { node, content, lines, is_unfinished, .. }) in log.iter().enumerate() {
+        match content {
+            Content::Output(stored) => {
+                let stream = (&**node, stored.source);
+                unfinished.retain(|(_, other)| *other != stream || *lines == 0);
+                if *is_unfinished && unfinished.iter().all(|(_, other)| *other != stream) {
+                    unfinished.push((at, stream));
+                }
+            }
+            Content::End => unfinished.retain(|(_, (other, _))| other != node),
+            Content::EndOfAll => unfinished.clear(),
+            Content::Remark(..) => {}
+        }
+    }
+    unfinished.first().map(|(at, _)| *at)
 }
 
 fn print(node: &str, line: &[u8]) {

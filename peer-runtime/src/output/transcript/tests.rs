@@ -1,5 +1,5 @@
 use super::*;
-use crate::output::journal::{Journal, Source};
+use crate::output::journal::Journal;
 
 /// Prints as a peer with this journal does.
 fn printer<'a>(transcript: &'a Transcript, node: &'a str, journal: Journal) -> impl Fn(Source, &str) + 'a {
@@ -78,6 +78,33 @@ fn the_newest_lines_need_no_older_reads() {
     let print = printer(&transcript, "a", Journal::default());
     ["1\n2", "2\n3", "3\n", "44\n"].iter().for_each(|text| print(Source::Console, text));
     assert_eq!(texts(&transcript.kept_with([], false, 2)), ["(2 earlier lines were dropped)", "a | 33", "a | 44"]);
+}
+
+#[test]
+fn a_new_line_is_whole_although_it_began_long_ago() {
+    for rest in ["FAILED\n", "FAILED"] {
+        let transcript = Transcript::of_test(None);
+        let [a, b] = ["a", "b"].map(|node| printer(&transcript, node, Journal::default()));
+        ["old\n", "migrating", "... "].iter().for_each(|text| a(Source::Console, text));
+        (0..9).for_each(|_| b(Source::Console, "tick\n"));
+        a(Source::Console, rest);
+        transcript.flush();
+        let kept = transcript.kept_with([], false, 2);
+        assert_eq!(kept[0].kind, LineKind::Gap(1));
+        assert_eq!(kept.last().unwrap().text, "migrating... FAILED");
+    }
+}
+
+#[test]
+fn a_detached_transcript_releases_a_journal_that_has_lost_output() {
+    let (transcript, journal) = (Transcript::of_test(None), Arc::new(Mutex::new(Journal::with_room(0))));
+    let bytes = [b'x'; 60_000];
+    for _ in 0..100 {
+        let (stored, _) = Excerpt::append(&journal, &mut journal.lock(), Source::Console, Duration::ZERO, &bytes);
+        transcript.printed("a", &bytes, stored);
+    }
+    transcript.detach();
+    assert_eq!(Arc::strong_count(&journal), 1);
 }
 
 #[test]
