@@ -52,6 +52,13 @@ impl Snapshot {
         self.peer.life.ended_by(self.at).map_or_else(|| self.state.clone(), PeerState::Down)
     }
 
+    /// Shows the peer as down if it has crashed since the snapshot.
+    pub fn include_later_crash(&mut self) {
+        if let Some(exit) = self.peer.life.unexpected.get().filter(|_| self.peer.has_crashed()) {
+            self.state = PeerState::Down(exit.ending.exit.clone());
+        }
+    }
+
     pub(crate) fn at_barriers(mut self, barriers: Vec<(String, Duration)>) -> Self {
         self.barriers = barriers;
         self

@@ -144,15 +144,34 @@ async fn a_paused_redis_does_not_answer_and_loses_nothing() -> peer::Result {
 }
 
 /// redis handles its crash with `SA_NODEFER`, and computes a long report.
-#[peer_test]
-async fn a_kill_does_not_hide_a_crash_that_redis_is_still_reporting() -> peer::Result {
-    let (folder, port) = (Folder::new(), peer::free_port()?);
+async fn crashing(folder: &Folder) -> peer::Result<Peer> {
+    let port = peer::free_port()?;
     let server =
-        ct_peer!(redis(&folder, port).arg("--enable-debug-command").arg("yes").ready(Ready::Line("Ready to accept")))
+        ct_peer!(redis(folder, port).arg("--enable-debug-command").arg("yes").ready(Ready::Line("Ready to accept")))
             .await?;
     let mut client = Client::connect(port)?;
     client.0.get_mut().write_all(b"DEBUG SEGFAULT\r\n")?;
     server.wait_for_line("BUG REPORT START").timeout(DEADLINE).await?;
+    Ok(server)
+}
+
+#[peer_test]
+#[ignore = "run by `a_server_that_is_still_reporting_its_crash_is_listed_as_down`"]
+async fn driven_ends_during_a_crash() -> peer::Result {
+    crashing(&Folder::new()).await.map(drop)
+}
+
+#[peer_test]
+async fn a_server_that_is_still_reporting_its_crash_is_listed_as_down() {
+    installed("redis-server", "redis-server");
+    let ran = run(&mut driven!("driven_ends_during_a_crash")).failed();
+    ran.says(&[&format!(": {}", peer::PeerState::Down(Reason::Killed(11)))]);
+}
+
+#[peer_test]
+async fn a_kill_does_not_hide_a_crash_that_redis_is_still_reporting() -> peer::Result {
+    let folder = Folder::new();
+    let server = crashing(&folder).await?;
     assert_eq!(server.kill().await.unwrap_err().down_reason(), Some(&Reason::Killed(11)));
     assert_eq!(server.gone().await, Reason::Killed(11));
     Ok(())

@@ -188,6 +188,10 @@ impl AttemptOutcome {
         let earliest = self.seen_at();
         self.attempt.failed_at = earliest.filter(|_| self.failed_at.is_some() && self.peers.since.is_some());
         self.attempt.bundle.seen_at = earliest.unwrap_or(self.attempt.took);
+        // The snapshots are from the end of the body. The crash that fails the test may have been found only at the stop.
+        if matches!(self.attempt.problem, Some(Problem::UnnoticedCrash(_))) {
+            self.peers.own.iter_mut().for_each(Snapshot::include_later_crash);
+        }
         self.attempt.nodes = self.nodes();
         #[cfg(feature = "harness")]
         if has_failed && bundle::is_wanted() {
