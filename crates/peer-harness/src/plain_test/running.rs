@@ -220,7 +220,7 @@ fn end(scope: Scope, link: &Mutex<Link>, reports: Vec<PlainReport>, problem: Opt
     for name in scope.spare_held() {
         note(Note::Problem(format!(
             "`{name}` runs until this executable exits, since a handle to it outlives the test; if several tests \
-             share this server, start it with `peer::start`"
+             share this server, start it with `peer::start`, or better in a `#[peer::shared]` function"
         )));
     }
     if runner::is_nextest() {

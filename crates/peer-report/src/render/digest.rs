@@ -99,9 +99,11 @@ fn output<'a>(all: impl Iterator<Item = &'a Line>, failed_at: Option<Duration>) 
             None => folded.push((group, newest, Vec::new())),
         }
     }
+    let bound = if lines.is_empty() && all.len() > SEARCHED { " or more" } else { "" };
     let counted = |(_, last, similar): (usize, Line, Vec<String>)| {
         let whose = if similar.iter().all(|node| *node == last.node) { "" } else { ", also of other nodes" };
-        let more = if similar.is_empty() { String::new() } else { format!("  [+{} similar{whose}]", similar.len()) };
+        let more =
+            if similar.is_empty() { String::new() } else { format!("  [+{}{bound} similar{whose}]", similar.len()) };
         Line { text: readable(&last.text) + &more, ..last }
     };
     folded.into_iter().rev().map(counted).collect()
@@ -127,6 +129,13 @@ mod tests {
         let expected =
             ["a | INFO elected", "a | WARN retry 99  [+99 similar]", "b | tick  [+99 similar, also of other nodes]"];
         assert_eq!(shown(&lines, 200), expected);
+    }
+
+    #[test]
+    fn the_count_of_a_storm_beyond_the_searched_lines_is_a_lower_bound() {
+        let storm = |lines| shown(&vec![("a", "tick".to_owned()); lines], u64::MAX);
+        assert_eq!(storm(SEARCHED), ["a | tick  [+3999 similar]"]);
+        assert_eq!(storm(SEARCHED + 1), ["a | tick  [+3999 or more similar]"]);
     }
 
     #[test]

@@ -184,7 +184,7 @@ impl<'a> Details<'a> {
         {
             _ if lines.is_empty() => return String::new(),
             all if !self.is_brief || all <= lines.len() => writeln!(text, ":"),
-            all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints all):"),
+            all => writeln!(text, ", shortened from {all} lines (PEER_FULL_REPORT=1 prints more):"),
         };
         let time = |at| palette.dim(format_args!("{:>9}", seconds(at)));
         let what = if period.is_some() { "---- the wrong reply ----" } else { "---- the failure ----" };

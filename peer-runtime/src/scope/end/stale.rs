@@ -20,7 +20,7 @@ impl Scope {
             if peer.current().life.state() == PeerState::Down(Reason::ScopeEnded) {
                 let line = format!(
                     "`{}` ended with test `{}`, but a handle to it still exists; if several tests share this server, \
-                     start it with `peer::start`",
+                     start it with `peer::start`, or better in a `#[peer::shared]` function",
                     peer.name(),
                     self.name()
                 );
