@@ -2,12 +2,17 @@
 
 use std::time::{Duration, SystemTime};
 
+use peer_base::util::timeouts::{Deadline, LOOK_AGAIN};
 use serde::{Deserialize, Serialize};
 
 use crate::os;
 
 /// The kernel records whole seconds, and reads them from a clock that lags slightly.
 const RESOLUTION: Duration = Duration::from_secs(2);
+
+/// How long a removal waits for attached segments. A program that is reading the command line of a process, such as `ps`,
+/// keeps the segments of that process attached, even after the process has been reaped.
+const DETACHED: Duration = Duration::from_millis(500);
 
 /// The attributes of a segment that never change. They tell it from a later segment with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -51,11 +56,24 @@ pub(crate) fn parse(table: &str) -> Vec<Listed> {
     table.lines().skip(1).filter_map(row).collect()
 }
 
-/// Removes those of `segments` that still exist, and that no process has attached.
+/// Removes those of `segments` that still exist, and that no process keeps attached. It may block briefly.
 pub fn remove_unattached(segments: &[Segment]) {
     if !segments.is_empty() {
+        let table = when_detached(segments, Deadline::after(DETACHED), list);
         // Ignore errors: the segment may just have been removed, or a set-user-ID program may have created it.
-        removable(&list(), segments).for_each(|segment| drop(os::remove_segment(segment.id, segment.uid)));
+        removable(&table, segments).for_each(|segment| drop(os::remove_segment(segment.id, segment.uid)));
+    }
+}
+
+/// Returns the first table in which none of `own` is attached, or else the table at the deadline.
+fn when_detached(own: &[Segment], deadline: Deadline, mut list: impl FnMut() -> Vec<Listed>) -> Vec<Listed> {
+    loop {
+        let (is_last, table) = (deadline.left().is_zero(), list());
+        if is_last || !table.iter().any(|row| row.is_attached && own.contains(&row.segment)) {
+            return table;
+        }
+        #[expect(clippy::disallowed_methods, reason = "the kernel has no event for the detaching of a segment")]
+        std::thread::sleep(LOOK_AGAIN);
     }
 }
 
@@ -76,6 +94,17 @@ mod tests {
     fn an_attached_segment_and_a_reused_id_stay() {
         let own = [7, 8, 9].map(|id| Segment { id, size: 56, pid: 41, uid: 3 });
         assert_eq!(removable(&parse(TABLE), &own).collect::<Vec<_>>(), own[..1]);
+    }
+
+    #[test]
+    fn a_removal_waits_only_for_its_own_segments_and_until_its_deadline() {
+        let removed = |id, limit, tables: &[&str]| {
+            let (own, mut tables) = ([Segment { id, size: 56, pid: 41, uid: 3 }], tables.iter());
+            removable(&when_detached(&own, Deadline::after(limit), || parse(tables.next().unwrap())), &own).count()
+        };
+        assert_eq!(removed(8, Duration::MAX, &[TABLE, TABLE, &TABLE.replace("42 1", "99 0")]), 1);
+        assert_eq!(removed(8, Duration::ZERO, &[TABLE]), 0);
+        assert_eq!(removed(7, Duration::MAX, &[TABLE]), 1);
     }
 
     #[test]
