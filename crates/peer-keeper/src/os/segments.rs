@@ -6,6 +6,7 @@ use peer_base::util::timeouts::{Deadline, LOOK_AGAIN};
 use serde::{Deserialize, Serialize};
 
 use crate::os;
+use crate::os::processes::Seen;
 
 /// The kernel records whole seconds, and reads them from a clock that lags slightly.
 const RESOLUTION: Duration = Duration::from_secs(2);
@@ -56,10 +57,12 @@ pub(crate) fn parse(table: &str) -> Vec<Listed> {
     table.lines().skip(1).filter_map(row).collect()
 }
 
-/// Removes those of `segments` that still exist, and that no process keeps attached. It may block briefly.
+/// Removes those of `segments` that still exist, and that no process keeps attached. It may wait briefly for a
+/// segment whose creator is gone.
 pub fn remove_unattached(segments: &[Segment]) {
     if !segments.is_empty() {
-        let table = when_detached(segments, Deadline::after(DETACHED), list);
+        let abandoned = Vec::from_iter(segments.iter().copied().filter(|segment| Seen::read(segment.pid).is_none()));
+        let table = when_detached(&abandoned, Deadline::after(DETACHED), list);
         // Ignore errors: the segment may just have been removed, or a set-user-ID program may have created it.
         removable(&table, segments).for_each(|segment| drop(os::remove_segment(segment.id, segment.uid)));
     }
