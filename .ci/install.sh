@@ -52,6 +52,13 @@ install_redis() {
     from_debian "${missing[@]}"
 }
 
+# The programs of `peer::servers`, which the frozen programs start when all features are enabled.
+install_servers() {
+    install_redis
+    # Debian keeps its versions side by side, and out of PATH.
+    command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || from_debian postgresql
+}
+
 # The programs that read our workflows, our JavaScript and our licenses.
 install_readers() {
     export PATH=$PATH:$cache/peer-readers/bin
@@ -165,10 +172,8 @@ install_programs() {
     [ -x /usr/sbin/slurmctld ] || missing+=(slurmctld)
     [ -x /usr/sbin/slurmd ] || missing+=(slurmd)
     command -v srun >/dev/null || missing+=(slurm-client)
-    # Debian keeps its versions side by side, and out of PATH.
-    command -v postgres >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || missing+=(postgresql)
     from_debian "${missing[@]}"
-    install_redis
+    install_servers
     install_nextest
     install_postgresql 12.3
     install_postgresql 18
