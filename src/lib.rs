@@ -38,6 +38,7 @@
 //! | call a function in a node | [`#[remote]`](remote) and [`Peer::call`] |
 //! | call a function in another executable | [`Peer::apply`] |
 //! | call many nodes | [`Nodes::call_all`] |
+//! | wait until nodes give the same answer | [`agree`](PeerSlice::agree) |
 //! | wait for a line of output | [`Peer::wait_for_line`] |
 //! | wait for any other condition | [`eventually`] |
 //! | run a tool to its end | [`run`] |
@@ -97,10 +98,11 @@ pub use peer_runtime::node;
 pub use peer_runtime::public::erlang;
 #[cfg(unix)]
 pub use peer_runtime::{
-    Barrier, BootNotice, BootNotices, BootNotify, Call, Connection, Crashes, Entered, EnvValue, Error, Exec, Failure,
-    Host, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, PeerDown, PeerState, Ready, Reason,
-    Recipient, RemoteFn, RemotePanic, Result, Scope, Signal, Start, Stop, WaitBoot, Warning, allow, barrier, block_on,
-    cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start, start_link,
+    Barrier, BootNotice, BootNotices, BootNotify, Call, CallAll, Connection, Crashes, Entered, EnvValue, Error, Exec,
+    Failure, Host, InvalidHost, Line, LinePattern, LineWait, Look, Mailbox, Nodes, PeerDown, PeerSlice, PeerState,
+    Ready, Reason, Recipient, RemoteFn, RemotePanic, Result, Scope, Signal, Start, Stop, TryCallAll, WaitBoot, Warning,
+    allow, barrier, block_on, cargo_bin, current_scope as scope, eventually, free_port, mailbox, random_name, start,
+    start_link,
 };
 #[cfg(all(unix, feature = "faults"))]
 pub use peer_runtime::{Clock, Clocks, Disk, Endpoint, FileLoss, PowerLoss};
@@ -180,8 +182,8 @@ pub mod __private {
 #[cfg(unix)]
 pub mod prelude {
     pub use crate::{
-        Connection, Host, Input, Nodes, Peer, PeerDown, PeerState, Ready, Reason, Shutdown, Signal, StartOptions,
-        WaitBoot, barrier, ct_peer, ct_peer_name, eventually, free_port, mailbox, priv_dir, remote,
+        Connection, Host, Input, Nodes, Peer, PeerDown, PeerSlice, PeerState, Ready, Reason, Shutdown, Signal,
+        StartOptions, WaitBoot, barrier, ct_peer, ct_peer_name, eventually, free_port, mailbox, priv_dir, remote,
     };
     #[cfg(feature = "test")]
     pub use crate::{

@@ -19,6 +19,19 @@ async fn nodes_answer_calls(nodes: Nodes) -> peer::Result {
 }
 
 #[remote]
+fn leader() -> Option<u32> {
+    Some(1) // ask your library here
+}
+
+#[peer_test(nodes = 3)]
+async fn the_survivors_know_the_leader(nodes: Nodes) -> peer::Result {
+    nodes[0].kill().await?;
+    let elected = nodes[1..].agree(Duration::from_secs(10), leader, ()).await?;
+    assert_eq!(elected, Some(1));
+    Ok(())
+}
+
+#[remote]
 async fn echo() -> peer::Result {
     let text = mailbox::<String>("inbox").recv().await?;
     peer::node::origin().expect("a test has started this node").send("replies", text);

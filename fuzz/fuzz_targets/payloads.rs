@@ -1,4 +1,4 @@
-//! Fuzzes the payloads of calls, and compares each result with postcard's.
+//! Fuzzes the encoding of users' values.
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {

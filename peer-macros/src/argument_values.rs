@@ -168,7 +168,7 @@ fn versions(argument: &Argument, nodes: Option<&Argument>, errors: &mut Errors) 
 }
 
 /// The variants of `peer::Warning`.
-const WARNINGS: [&str; 15] = [
+const WARNINGS: [&str; 16] = [
     "Exit",
     "Stop",
     "Crash",
@@ -184,6 +184,7 @@ const WARNINGS: [&str; 15] = [
     "Files",
     "Outdated",
     "Clock",
+    "Lost",
 ];
 
 /// Generates the value for `allow = ["panic", "exit"]` or `allow = "panic"`.

@@ -5,3 +5,4 @@ pub mod block_on;
 pub mod codec;
 pub mod ip;
 pub mod mailbox;
+pub mod value;

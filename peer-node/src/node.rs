@@ -4,7 +4,6 @@ use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
-use peer_base::os;
 use peer_base::util::name;
 use serde::Serialize;
 
@@ -47,6 +46,13 @@ pub fn tell_origin(mailbox: &str, payload: Vec<u8>) {
     if let Some(node) = runtime::get().filter(|node| node.erlang.is_none()) {
         let to = Target::Name(mailbox.to_owned());
         node.post(&Message { to, type_name: String::new(), encoding: Encoding::Postcard, payload }, false);
+    }
+}
+
+/// Tells the origin, if there is one, of an error that no code in this process receives.
+pub fn report_lost(text: &str) {
+    if let Some(node) = runtime::get() {
+        node.report_lost(text);
     }
 }
 
@@ -237,14 +243,18 @@ impl Origin {
     }
 
     /// Sends `message` to a mailbox in the origin. The mailbox belongs to the scope that owns this node. If the message
-    /// cannot be sent, the console says why.
+    /// is lost, the test gets a warning of the kind `lost`.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
-        if let Some(node) = runtime::get() {
-            let encoding = if node.spec.build == os::build_id() { Encoding::Postcard } else { node.names_encoding() };
-            match Message::new(to.into().0, encoding, &message) {
-                Ok(message) => node.post(&message, true),
-                Err(problem) => node.note(&format!("dropped a message to the origin: cannot encode it: {problem}")),
-            }
+        let Some(node) = runtime::get() else { return };
+        let Recipient { target, build } = to.into();
+        let encoding = match node.erlang {
+            Some(_) => Encoding::Term,
+            None => Encoding::of_message(build.unwrap_or(node.spec.build), node.spec.build),
+        };
+
+        match route::encode(target, encoding, &message) {
+            Ok(message) => node.post(&message, true),
+            Err(problem) => node.report_lost(&problem.to_string()),
         }
     }
 }

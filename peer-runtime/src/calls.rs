@@ -6,6 +6,9 @@
 pub mod backtraces;
 mod barrier;
 pub(crate) mod call;
+pub(crate) mod call_all;
 pub(crate) mod connection;
 pub(crate) mod heartbeat;
+pub(crate) mod lost;
 pub(crate) mod send;
+mod spawned;

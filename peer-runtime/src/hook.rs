@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use peer_keeper::wire::KEEPER;
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::{Mailboxes, Message};
+use peer_node::api::mailbox::{DeliveryProblem, Mailboxes, Message};
 use peer_node::diag::error::Error;
 use peer_node::node::extension::{CapturedStack, Extension, PEER_EXTENSIONS};
 
@@ -69,7 +69,7 @@ impl Extension for Runtime {
         scope::barrier_gate(name, origin)
     }
 
-    fn send_to_peer(&self, home: u128, message: &Message) -> Option<Result<(), Error>> {
+    fn send_to_peer(&self, home: u128, message: &Message) -> Option<Result<(), DeliveryProblem>> {
         scope::send_to_peer(home, message)
     }
 
@@ -77,8 +77,8 @@ impl Extension for Runtime {
         scope::before_halt();
     }
 
-    fn note(&self, text: &str) {
-        scope::note(text);
+    fn undelivered(&self, problem: &DeliveryProblem) {
+        scope::undelivered(problem);
     }
 
     /// Unlike the standard library, this reads only the debug information that the captured frames need.

@@ -145,6 +145,7 @@ pub mod node {
 }
 
 pub use calls::call::Call;
+pub use calls::call_all::{CallAll, TryCallAll};
 pub use control::boot::Start;
 pub use control::clock::{Clock, Clocks};
 pub use control::disk::Disk;
@@ -167,7 +168,7 @@ pub use peer_report::facts::disk::loss::FileLoss;
 pub use peer_report::facts::disk::loss::PowerLoss;
 pub use scope::public::{Scope, scope as current_scope};
 pub use scope::run;
-pub use scope::{Entered, Nodes, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link};
+pub use scope::{Entered, Nodes, PeerSlice, allow, cargo_bin, eventually, free_port, priv_dir, start, start_link};
 pub use scope::{TestWriter, at_end, test_name, test_options, test_writer};
 pub use state::peer_state::PeerState;
 pub use verdicts::warning::Warning;

@@ -19,6 +19,7 @@ mod nested;
 mod nodes;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 mod panics;
+mod peer_slice;
 mod peers;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod progress;
@@ -35,7 +36,7 @@ pub use current::{
     Entered, Threads, allow, at_end, checked, entered, existing, free_port, priv_dir, root, scope, start, start_link,
     test_name,
 };
-pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, note};
+pub(crate) use current::{barrier_gate, find_tests_with, mailboxes, undelivered};
 pub use end::conclusion::{Conclusion, Occasion};
 pub use end::guards::{Dropping, View, look_before_drops};
 pub(crate) use end::in_node::before_halt;
@@ -50,6 +51,7 @@ pub use handle::{Attachment, Replayable, Scope};
 pub use nested::Nested;
 pub use nodes::test_options;
 pub use nodes::{Nodes, ct_peer, ct_peer_labelled, ct_peer_name, ct_peer_name_of};
+pub use peer_slice::PeerSlice;
 pub(crate) use route::send_to_peer;
 pub use run::run;
 pub use test_output::{TestWriter, test_writer};

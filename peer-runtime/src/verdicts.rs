@@ -15,6 +15,8 @@ pub mod incidents;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub(crate) mod leniency;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
+pub mod lost_error;
+#[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod observation;
 #[allow(missing_docs, missing_debug_implementations, reason = "not public API")]
 pub mod owner;

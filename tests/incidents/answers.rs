@@ -50,3 +50,32 @@ fn none_inside_ok_ends_the_wait_with_a_warning() {
     }
     assert_eq!(text.matches("accepted `Ok(None)`").count(), 2, "{text}");
 }
+
+#[remote]
+fn flags() -> Vec<bool> {
+    vec![false]
+}
+
+#[peer_test(nodes = 2)]
+#[ignore = "other tests run it"]
+async fn all_say_false(nodes: Nodes) -> peer::Result {
+    eventually(DEADLINE, || nodes.call_all(is_leader, ())).await?;
+    eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.ok() }).await?;
+    Ok(())
+}
+
+#[peer_test]
+fn negative_answers_of_call_all_are_a_warning() {
+    let text = run(&mut driven!("all_say_false")).passed().text();
+    assert_eq!(lines_like(&text, format!("warning (answer){ANY}agree")), 2, "{text}");
+    run(driven!("all_say_false").env("PEER_STRICT", "1")).failed();
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_list_that_is_only_data_is_no_warning(nodes: Nodes) -> peer::Result {
+    eventually(DEADLINE, || nodes[0].call(flags, ())).await?;
+    eventually(DEADLINE, || nodes.call_all(flags, ())).await?;
+    eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.map(|list| (list,)) }).await?;
+    eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.map(|list| list == [true; 2]) }).await?;
+    Ok(())
+}

@@ -9,6 +9,7 @@ mod explanations;
 mod faults;
 mod formats;
 mod healthy;
+mod lost;
 mod matrix;
 mod owners;
 mod scenario;

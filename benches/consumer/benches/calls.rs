@@ -18,6 +18,20 @@ struct Entry {
     data: Vec<u8>,
 }
 
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Member {
+    id: u64,
+    name: String,
+    term: u64,
+    leader: Option<u32>,
+    is_voter: bool,
+}
+
+#[remote]
+fn members(value: Vec<Member>) -> Vec<Member> {
+    value
+}
+
 #[remote]
 fn bytes(value: Vec<u8>) -> Vec<u8> {
     value
@@ -51,6 +65,8 @@ async fn main() -> peer::Result {
     both.echo("1 MiB as `Vec<Vec<u8>>`, 1,024 rows", 1, rows, vec![vec![7; 1024]; 1024]).await?;
     let log = (0..1024).map(|index| Entry { index, data: vec![7; 1024] }).collect();
     both.echo("1 MiB in a field of 1,024 structs", 1, entries, log).await?;
+    let member = |id| Member { id, name: format!("node-{id}"), term: 7, leader: Some(2), is_voter: true };
+    both.echo("1,024 structs of five small fields", 5, members, (0..1024).map(member).collect()).await?;
     both.echo("1 MiB as `Vec<u64>`", 1, numbers, (0..1 << 17).collect()).await?;
     both.pool.shutdown();
     both.peer.stop().await?;

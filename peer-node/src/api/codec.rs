@@ -1,33 +1,35 @@
-//! Encodes serde values as payloads, in one of three encodings. The message header names the encoding.
+//! The encodings of payloads. The header of a message tells which one its payload has.
 //!
-//! Identical builds use postcard, which is fast. The build id of the linker shows whether two builds are identical.
-//! Different builds, and all calls by name, use MessagePack with named fields, because postcard can decode a value as
-//! the wrong type without reporting an error.
+//! Users' values have the encoding of the module [`value`], unless an older release or an Erlang node must read them.
+//! This library's own messages use postcard.
 
+use peer_base::os;
+use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::api::value::{self, ValueError};
 use crate::term;
-
-mod reader;
-mod writer;
-
-use reader::PostcardReader;
-use writer::PostcardWriter;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Encoding {
-    /// Used between identical builds. The format is not self-describing, so both sides must use the same type.
+    /// Used for this library's own messages, and between identical builds of an older release.
     Postcard,
-    /// Used between different builds. The format is self-describing, so decoding a value as the wrong type fails.
+    /// Used with the builds of older releases.
     MessagePack,
     /// Erlang's external term format, used with Erlang nodes.
     Term,
+    /// A [`value`] that may be read as another type with the same names.
+    Value,
+    /// A [`value`] from an identical build, which must be read as the type that was written.
+    TypedValue,
 }
 
 /// Why a value cannot be encoded or decoded.
 #[derive(Debug, thiserror::Error)]
 pub enum CodecError {
+    #[error(transparent)]
+    Value(#[from] ValueError),
     #[error(transparent)]
     Postcard(#[from] postcard::Error),
     #[error(transparent)]
@@ -41,12 +43,25 @@ pub enum CodecError {
 }
 
 impl Encoding {
+    /// The encoding of a message for a process of the build `reader`, which a process of the build `relay` passes on.
+    /// An older release cannot even pass on an encoding that it does not know.
+    pub fn of_message(reader: u128, relay: u128) -> Self {
+        if !os::reads_values(reader) || !os::reads_values(relay) {
+            Self::MessagePack
+        } else if reader == os::build_id() {
+            Self::TypedValue
+        } else {
+            Self::Value
+        }
+    }
+
     /// Appends `value` to `out`; an error leaves `out` unchanged.
     pub fn append<T: Serialize + ?Sized>(self, value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
         match self {
             Self::Postcard => to_postcard(value, out),
             Self::MessagePack => to_message_pack(value, out),
             Self::Term => Ok(term::append(value, out)?),
+            Self::Value | Self::TypedValue => Ok(value::append(value, out)?),
         }
     }
 
@@ -56,6 +71,8 @@ impl Encoding {
             Self::Postcard => from_postcard(bytes),
             Self::MessagePack => from_message_pack(bytes),
             Self::Term => from_term(bytes),
+            Self::Value => Ok(value::decode_by_name(bytes)?),
+            Self::TypedValue => Ok(value::decode_same_type(bytes)?),
         }
     }
 }
@@ -65,7 +82,9 @@ impl Encoding {
 
 pub fn to_postcard<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), CodecError> {
     let before = out.len();
-    value.serialize(&mut PostcardWriter::new(out)).inspect_err(|_| out.truncate(before)).map_err(CodecError::from)
+    postcard::serialize_with_flavor(value, Appending(out))
+        .inspect_err(|_| out.truncate(before))
+        .map_err(CodecError::from)
 }
 
 /// Encodes a value with postcard. The value must have one of this crate's own types, whose encoding cannot fail.
@@ -84,17 +103,9 @@ pub fn to_message_pack<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> R
         .map_err(CodecError::from)
 }
 
-pub fn from_postcard<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, CodecError> {
-    let value = take(&mut bytes)?;
-    whole(value, bytes)
-}
-
-/// Decodes a postcard value from the start of `bytes`, and advances `bytes` past it.
-pub fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, CodecError> {
-    let mut reader = PostcardReader::new(bytes);
-    let value = T::deserialize(&mut reader)?;
-    *bytes = reader.rest()?;
-    Ok(value)
+pub fn from_postcard<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+    let (value, rest) = postcard::take_from_bytes(bytes)?;
+    whole(value, rest)
 }
 
 pub fn from_message_pack<T: DeserializeOwned>(mut bytes: &[u8]) -> Result<T, CodecError> {
@@ -106,25 +117,51 @@ pub fn from_term<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     Ok(term::decode(bytes)?)
 }
 
-/// Encodes a value as MessagePack, with the text form of types such as `SocketAddr`. Serde expects that form inside
-/// flattened and untagged types.
-pub fn to_readable<T: Serialize>(value: &T) -> Result<Vec<u8>, CodecError> {
-    let mut encoder = rmp_serde::Serializer::new(Vec::new()).with_struct_map().with_human_readable();
-    value.serialize(&mut encoder).map(|()| encoder.into_inner()).map_err(CodecError::from)
-}
-
-/// Decodes the result of [`to_readable`].
-pub fn from_readable<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
-    T::deserialize(&mut rmp_serde::Deserializer::new(bytes).with_human_readable()).map_err(CodecError::from)
-}
-
-/// Whether `T` is a `Result`, and `bytes` encode its `Err` variant in postcard or MessagePack. The leading bytes are
+/// Whether `T` is a `Result`, and `bytes` encode its `Err` variant as a [`value`] or in MessagePack. The leading bytes are
 /// checked first, because that check rules out most values.
 pub fn is_err<T>(bytes: &[u8]) -> bool {
-    (bytes.starts_with(&[1]) || bytes.starts_with(b"\x81\xa3Err"))
+    (value::is_err(bytes) || bytes.starts_with(b"\x81\xa3Err"))
         && std::any::type_name::<T>().starts_with("core::result::Result<")
 }
 
-pub(crate) fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
+fn whole<T>(value: T, rest: &[u8]) -> Result<T, CodecError> {
     if rest.is_empty() { Ok(value) } else { Err(CodecError::ExtraBytes(rest.len())) }
+}
+
+/// Makes postcard append to a borrowed buffer. Postcard's own flavors own the buffer, and drop it on an error.
+struct Appending<'a>(&'a mut Vec<u8>);
+
+impl Flavor for Appending<'_> {
+    type Output = ();
+
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_release_neither_reads_nor_relays_a_value() {
+        let own = os::build_id();
+        let other = own ^ (1 << 127);
+        let older = own ^ 1;
+
+        assert_eq!(Encoding::of_message(own, other), Encoding::TypedValue);
+        assert_eq!(Encoding::of_message(other, own), Encoding::Value);
+        assert_eq!(Encoding::of_message(older, own), Encoding::MessagePack);
+        assert_eq!(Encoding::of_message(own, older), Encoding::MessagePack);
+    }
 }

@@ -31,7 +31,7 @@ pub use address::Target;
 pub use address::{Address, Recipient};
 
 /// The maximum number of messages queued in one mailbox. In a full mailbox, each new message replaces the oldest one,
-/// and a console note reports this.
+/// which is a warning.
 const ROOM: usize = 65_536;
 /// The maximum total payload size of the messages queued in one mailbox, in bytes.
 const BYTES: usize = 256 << 20;
@@ -52,6 +52,22 @@ impl Message {
         let type_name = owned_name(std::any::type_name::<M>());
         Ok(Self { to, type_name, encoding, payload })
     }
+
+    /// The error says why the message is no `T`.
+    fn decode<T: DeserializeOwned>(&self) -> Result<T, String> {
+        let sent = &self.type_name;
+        let wanted = std::any::type_name::<T>();
+        let mismatch = |problem: &str| format!("the message is a `{sent}`, not a `{wanted}` ({problem})");
+        if matches!(self.encoding, Encoding::Postcard | Encoding::TypedValue) && sent != wanted {
+            return Err(mismatch("it was sent as another type"));
+        }
+
+        match self.encoding.decode(&self.payload) {
+            Ok(message) => Ok(message),
+            Err(problem) if sent == wanted => Err(format!("cannot decode the message as `{wanted}`: {problem}")),
+            Err(problem) => Err(mismatch(&problem.to_string())),
+        }
+    }
 }
 
 /// Why a message was dropped, or may never be received. The console shows the text as a note.
@@ -71,10 +87,22 @@ pub enum DeliveryProblem {
     Full { name: String, waits: usize },
     #[error("a message waits in mailbox `{0}`, which is not open yet")]
     NotOpen(String),
-    #[error(transparent)]
-    Codec(CodecError),
-    #[error(transparent)]
-    Peer(Error),
+    #[error("dropped a message for mailbox `{0}`: its node has ended")]
+    NodeEnded(String),
+    #[error("dropped a message for mailbox `{name}`: cannot encode it: {problem}")]
+    Codec { name: String, problem: CodecError },
+}
+
+impl DeliveryProblem {
+    /// Whether a message is lost, and the end of its node does not explain that.
+    pub fn is_loss(&self) -> bool {
+        !matches!(self, Self::NotOpen(_) | Self::NodeEnded(_))
+    }
+
+    /// Whether the test or the group that owned the mailbox is over.
+    pub fn is_after_scope(&self) -> bool {
+        matches!(self, Self::ScopeEnded(_) | Self::Closed { .. })
+    }
 }
 
 /// Maps the name of a sent type to the name of the type that the receiver gets. References, strings and slices arrive
@@ -243,7 +271,7 @@ impl Mailboxes {
 /// until it is received, even if it arrives before the mailbox is opened.
 ///
 /// A queue holds at most 65,536 messages and 256 MiB. In a full queue, each new message replaces the oldest one, and
-/// the console says so.
+/// the test gets a warning of the kind `lost`.
 ///
 /// ```
 /// use peer::prelude::*;
@@ -281,7 +309,7 @@ impl<T: DeserializeOwned> Mailbox<T> {
     /// # Errors
     /// - `is_timeout`: no message arrived in time.
     /// - `is_noconnection`: the scope of the mailbox has ended.
-    /// - `is_codec`: the message is not a `T`. The error names both types. Only that message is lost.
+    /// - `is_codec`: the message is not a `T`, or `T` refuses it. Only that message is lost.
     pub async fn recv(&self) -> Result<T, Error> {
         self.recv_within(CALL).await
     }
@@ -295,17 +323,7 @@ impl<T: DeserializeOwned> Mailbox<T> {
         match self.queue.next(timeout).await {
             None => Err(Error::timeout(operation, timeout, "message")),
             Some(Err(why)) => Err(Error::new(ErrorKind::NoConnection(None), operation, why)),
-            Some(Ok(message)) => {
-                let wanted = std::any::type_name::<T>();
-                let mismatch = |problem: &str| {
-                    let what = format!("the message is a `{}`, not a `{wanted}` ({problem})", message.type_name);
-                    Error::new(ErrorKind::Codec, operation.clone(), what)
-                };
-                if message.encoding == Encoding::Postcard && message.type_name != wanted {
-                    return Err(mismatch("it was sent as another type"));
-                }
-                message.encoding.decode(&message.payload).map_err(|problem| mismatch(&problem.to_string()))
-            }
+            Some(Ok(message)) => message.decode().map_err(|what| Error::new(ErrorKind::Codec, operation, what)),
         }
     }
 }

@@ -1,6 +1,8 @@
 //! The error type of all operations. Its text is meant for people. Code should inspect an error through its methods.
 
 use std::fmt;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::diag::reason::Reason;
@@ -45,6 +47,16 @@ struct Repr {
     output: Option<String>,
     /// What the failed operation was a part of. It precedes the operation on the first line.
     context: Option<String>,
+    watchers: Vec<Arc<dyn ErrorWatcher>>,
+}
+
+/// Learns whether any code has looked at an error. It is dropped with the last clone of that error.
+pub trait ErrorWatcher: Send + Sync + RefUnwindSafe {
+    /// The error was formatted, or one of its public methods was called.
+    fn read(&self) {}
+
+    /// The error was asked whether it is a panic.
+    fn panic_read(&self) {}
 }
 
 /// The operation that failed.
@@ -113,7 +125,7 @@ impl Error {
     pub fn new(kind: ErrorKind, operation: impl Into<Operation>, what: impl Into<String>) -> Self {
         let (operation, what) = (operation.into(), what.into());
         let (node, timeout_hint, hint, output, context) = Default::default();
-        Self(Box::new(Repr { kind, operation, node, what, timeout_hint, hint, output, context }))
+        Self(Box::new(Repr { kind, operation, node, what, timeout_hint, hint, output, context, watchers: Vec::new() }))
     }
 
     /// Creates the error of an invalid start option. `problem` says what is wrong with `value`.
@@ -170,7 +182,7 @@ impl Error {
     /// Whether a boot failed because of a resource shortage or a time-out. In that case, a retry may succeed.
     #[doc(hidden)]
     pub fn is_infrastructure(&self) -> bool {
-        matches!(&self.0.kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
+        matches!(&self.read().kind, ErrorKind::BootFailed { is_infrastructure: true, .. })
     }
 
     /// Removes the node's last output from the error. A failure report does this if it shows that output elsewhere.
@@ -185,6 +197,43 @@ impl Error {
     pub fn context(mut self, context: String) -> Self {
         self.0.context = Some(context);
         self
+    }
+
+    #[doc(hidden)]
+    pub fn add_watcher(&mut self, watcher: Arc<dyn ErrorWatcher>) {
+        self.0.watchers.push(watcher);
+    }
+
+    /// Returns the kind, without telling the watchers.
+    #[doc(hidden)]
+    pub fn unwatched_kind(&self) -> &ErrorKind {
+        &self.0.kind
+    }
+
+    /// Says what has happened, without the operation, the node, the hints and the backtrace. It tells no watcher.
+    #[doc(hidden)]
+    pub fn unwatched_text(&self) -> String {
+        match &self.0.kind {
+            ErrorKind::Panic(panic) => panic.without_backtrace() + &self.0.what,
+            ErrorKind::Raised(exception) => exception.to_string(),
+            _ => self.0.what.clone(),
+        }
+    }
+
+    /// Like [`unwatched_text`](Self::unwatched_text), but begins with the operation.
+    #[doc(hidden)]
+    pub fn unwatched_summary(&self) -> String {
+        match &self.0.operation {
+            Operation::Named(operation) => format!("{operation}: {}", self.unwatched_text()),
+            Operation::Start => self.unwatched_text(),
+        }
+    }
+
+    fn read(&self) -> &Repr {
+        for watcher in &self.0.watchers {
+            watcher.read();
+        }
+        &self.0
     }
 
     /// Adds a line below the description of the error.
@@ -211,7 +260,7 @@ impl Error {
     /// ```
     #[doc(alias = "timeout")]
     pub fn is_timeout(&self) -> bool {
-        match &self.0.kind {
+        match &self.read().kind {
             ErrorKind::Timeout | ErrorKind::Barrier(Break::TimedOut) => true,
             ErrorKind::BootFailed { reason, .. } => *reason == Some(Reason::BootTimeout),
             _ => false,
@@ -237,7 +286,10 @@ impl Error {
 
     /// Returns the panic of the remote function, or `None` for any other error.
     pub fn panic(&self) -> Option<&RemotePanic> {
-        match &self.0.kind {
+        for watcher in &self.0.watchers {
+            watcher.panic_read();
+        }
+        match &self.read().kind {
             ErrorKind::Panic(panic) => Some(panic),
             _ => None,
         }
@@ -258,7 +310,7 @@ impl Error {
     /// # peer.stop().await?; Ok(()) }
     /// ```
     pub fn is_returned(&self) -> bool {
-        self.0.kind == ErrorKind::Returned
+        self.read().kind == ErrorKind::Returned
     }
 
     /// Returns the exception that a function on an Erlang node raised, or `None` for any other error.
@@ -266,57 +318,60 @@ impl Error {
     /// Needs the feature `erlang`.
     #[cfg(feature = "erlang")]
     pub fn exception(&self) -> Option<&Exception> {
-        match &self.0.kind {
+        match &self.read().kind {
             ErrorKind::Raised(exception) => Some(exception),
             _ => None,
         }
     }
 
     fn is_erlang_error(&self, reason: &str) -> bool {
-        matches!(&self.0.kind, ErrorKind::Raised(exception) if exception.is_error(reason))
+        matches!(&self.read().kind, ErrorKind::Raised(exception) if exception.is_error(reason))
     }
 
     /// Whether the node does not have the function. OTP's `undef`.
     #[doc(alias = "undef")]
     pub fn is_undef(&self) -> bool {
-        self.0.kind == ErrorKind::Undef || self.is_erlang_error("undef")
+        self.read().kind == ErrorKind::Undef || self.is_erlang_error("undef")
     }
 
     /// Whether the arguments did not match the function's parameters. OTP's `badarg`.
     #[doc(alias = "badarg")]
     pub fn is_badarg(&self) -> bool {
-        self.0.kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
+        self.read().kind == ErrorKind::BadArg || self.is_erlang_error("badarg")
     }
 
     /// Whether a start option was invalid; the text names the option and the value. Also true if an operation needs an
     /// option that the peer was started without.
     pub fn is_bad_option(&self) -> bool {
-        self.0.kind == ErrorKind::BadOption
+        self.read().kind == ErrorKind::BadOption
     }
 
     /// Whether the requested name is already in use by another node.
     pub fn is_name_in_use(&self) -> bool {
-        self.0.kind == ErrorKind::NameInUse
+        self.read().kind == ErrorKind::NameInUse
     }
 
     /// Whether the OTP release that `StartOptions::release` requests is not installed. Common Test's `not_available`.
     #[doc(alias = "not_available")]
     pub fn is_not_available(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::NotAvailable)
+        matches!(self.read().kind, ErrorKind::NotAvailable)
     }
 
     /// Whether the node was not connected, because it was booting, stopping or down. OTP's `noconnection`. Also true if
     /// a wait at a mailbox or a barrier failed because the scope ended.
     #[doc(alias = "noconnection")]
     pub fn is_noconnection(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended))
+        matches!(
+            self.read().kind,
+            ErrorKind::NoConnection(_) | ErrorKind::NoProcess(_) | ErrorKind::Barrier(Break::Ended)
+        )
     }
 
     /// Whether the peer had already been stopped, or had ended. [`is_noconnection`](Self::is_noconnection) is then
     /// true, too. OTP's `noproc`.
     #[doc(alias = "noproc")]
     pub fn is_noproc(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::NoProcess(_))
+        matches!(self.read().kind, ErrorKind::NoProcess(_))
     }
 
     /// Whether the peer could not boot. OTP's `boot_failed`. If the peer's process was spawned,
@@ -332,28 +387,28 @@ impl Error {
     /// ```
     #[doc(alias = "boot_failed")]
     pub fn is_boot_failed(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::BootFailed { .. })
+        matches!(self.read().kind, ErrorKind::BootFailed { .. })
     }
 
     /// Whether a message exceeded the limit of the connection, `StartOptions::frame_limit`.
     pub fn is_too_large(&self) -> bool {
-        self.0.kind == ErrorKind::TooLarge
+        self.read().kind == ErrorKind::TooLarge
     }
 
     /// Whether a value could not be encoded or decoded: an argument, a result or a message.
     pub fn is_codec(&self) -> bool {
-        self.0.kind == ErrorKind::Codec
+        self.read().kind == ErrorKind::Codec
     }
 
     /// Whether the thread had no scope, or its scope had ended.
     pub fn is_noscope(&self) -> bool {
-        self.0.kind == ErrorKind::NoScope
+        self.read().kind == ErrorKind::NoScope
     }
 
     /// Whether a barrier failed: a participant went down ([`down_reason`](Self::down_reason)), the wait timed out
     /// ([`is_timeout`](Self::is_timeout)), the scope ended, or the participants disagreed.
     pub fn is_barrier(&self) -> bool {
-        matches!(self.0.kind, ErrorKind::Barrier(_))
+        matches!(self.read().kind, ErrorKind::Barrier(_))
     }
 
     /// If the operation failed because the node is down, returns why the node went down. For `peer::run`, that is how
@@ -361,7 +416,7 @@ impl Error {
     ///
     /// See [`is_boot_failed`](Self::is_boot_failed) for an example.
     pub fn down_reason(&self) -> Option<&Reason> {
-        match &self.0.kind {
+        match &self.read().kind {
             ErrorKind::NoConnection(reason) | ErrorKind::NoProcess(reason) | ErrorKind::BootFailed { reason, .. } => {
                 reason.as_ref()
             }
@@ -372,15 +427,15 @@ impl Error {
 
     /// Returns the full name, `name@host`, of the node that this error is about, if there is such a node.
     pub fn node(&self) -> Option<&str> {
-        self.0.node.as_deref()
+        self.read().node.as_deref()
     }
 }
 
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Repr { kind, operation, node, what, timeout_hint, hint, output, context } = &*self.0;
+        let Repr { kind, operation, node, what, timeout_hint, hint, output, context, .. } = self.read();
         let what = match kind {
-            ErrorKind::Panic(panic) => &panic.to_string(),
+            ErrorKind::Panic(panic) => &format!("{panic}{what}"),
             ErrorKind::Raised(exception) => &exception.to_string(),
             _ => what,
         };

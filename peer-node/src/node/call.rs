@@ -9,26 +9,30 @@ use peer_base::util::truncate;
 
 use super::async_call::{self, AsyncCall};
 use super::async_runtime;
-use super::runtime::NodeRuntime;
-use crate::api::codec;
+use super::runtime::{MARGIN, NodeRuntime};
+use crate::api::codec::{self, Encoding};
+use crate::api::value;
 use crate::diag::panic;
 use crate::protocol::registry::{self, EncodedCall, Handler};
 use crate::protocol::wire::frame;
 use crate::protocol::wire::message::{self, Function, Refusal, ToOrigin};
 
-/// An upper bound on the size of a reply header, in bytes.
-const MARGIN: usize = 64;
-
 pub(super) fn refuse(node: &NodeRuntime, seq: Option<u64>, why: &str) {
     match seq {
         Some(seq) => node.send(&ToOrigin::Refused { seq, refusal: Refusal::NotRun, text: why }, &[]),
-        None => node.note(&format!("cannot run a cast: {why}")),
+        None => node.report_lost(&format!("cannot run a cast: {why}")),
     }
 }
 
 /// Runs `function`, and queues its reply. Returns false if the caller must flush the reply at once, instead of batching
 /// it with the next reply.
-pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Function<'_>, arguments: &[u8]) -> bool {
+pub(super) fn run(
+    node: &'static NodeRuntime,
+    seq: Option<u64>,
+    function: &Function<'_>,
+    encoding: Encoding,
+    arguments: &[u8],
+) -> bool {
     if node.erlang.is_some() {
         return super::erlang::run(node, seq, function, arguments);
     }
@@ -38,7 +42,7 @@ pub(super) fn run(node: &'static NodeRuntime, seq: Option<u64>, function: &Funct
             frame::begin(&mut out);
             message::header(&ToOrigin::Reply { seq }, &mut out);
         }
-        let request = EncodedCall { encoding: function.encoding(), arguments, out };
+        let request = EncodedCall { encoding, arguments, out };
         let refused = |(refusal, problem)| (refusal, explain(refusal, function, found.signature, problem));
         match &found.handler {
             Handler::Sync(handler) => match catch_unwind(AssertUnwindSafe(|| handler(request))) {
@@ -143,7 +147,12 @@ fn reply(
 ) -> bool {
     let limit = node.limit();
     let (refusal, text) = match (seq, outcome) {
-        (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
+        (None, Ok(CallOutcome::Reply(result))) if value::is_err(&result) => {
+            node.report_lost(&format!("cast to `{name}`: it returned {}", value::describe(&result)));
+            return true;
+        }
+        // A cast needs no result. Its panic has been printed, and the origin reads it there.
+        (_, Ok(CallOutcome::Later)) | (None, Ok(_) | Err((Refusal::Codec, _))) => return true,
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
             // If the queue is empty, a large frame becomes the queue's new buffer. This avoids copying the frame.
             Ok(()) => {
@@ -175,7 +184,7 @@ fn reply(
             });
         }
         (None, Err((_, text))) => {
-            node.note(short(&format!("cast to `{name}`: {text}"), limit));
+            node.report_lost(&format!("cast to `{name}`: {text}"));
             return true;
         }
         (Some(_), Err(refused)) => refused,

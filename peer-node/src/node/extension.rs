@@ -15,7 +15,7 @@ use peer_base::diag::{backtrace, place};
 use peer_base::os::Start;
 
 use crate::api::barrier::BarrierGate;
-use crate::api::mailbox::{Mailboxes, Message};
+use crate::api::mailbox::{DeliveryProblem, Mailboxes, Message};
 use crate::diag::error::{Break, Error, ErrorKind};
 
 /// A closure that owns a captured stack. Calling the closure looks up the source locations of the user's frames, which
@@ -56,13 +56,13 @@ pub trait Extension: Sync {
 
     /// Sends `message` to a peer that this process has started. `home` is the id that identifies the peer in mailbox
     /// addresses. Returns `None` if there is no such peer.
-    fn send_to_peer(&self, _home: u128, _message: &Message) -> Option<Result<(), Error>> {
+    fn send_to_peer(&self, _home: u128, _message: &Message) -> Option<Result<(), DeliveryProblem>> {
         None
     }
 
-    /// Writes a diagnostic message from this library to the console.
-    fn note(&self, text: &str) {
-        let lines: String = text.lines().map(|line| format!("{NOTE}{line}\n")).collect();
+    /// Reports that a message has not reached an open mailbox.
+    fn undelivered(&self, problem: &DeliveryProblem) {
+        let lines: String = problem.to_string().lines().map(|line| format!("{NOTE}{line}\n")).collect();
         // Fails only if standard error is closed, and then there is no reader.
         let _ = io::stderr().write_all(lines.as_bytes());
     }

@@ -8,7 +8,7 @@ use peer_base::util::mutex::Mutex;
 use serde::Serialize;
 
 use super::{extension, runtime};
-use crate::api::codec::{CodecError, Encoding};
+use crate::api::codec::Encoding;
 use crate::api::mailbox::{Address, DeliveryProblem, Mailbox, Mailboxes, Message, ROOT, Target, home};
 
 /// The mailbox tables of all live scopes in this process.
@@ -53,7 +53,7 @@ fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
         };
     }
     match extension::get().send_to_peer(*its_home, &message) {
-        Some(sent) => sent.map_err(DeliveryProblem::Peer),
+        Some(sent) => sent,
         None => {
             let unknown = || DeliveryProblem::UnknownAddress(name.clone());
             runtime::get().map(|node| node.post(&message, patient)).ok_or_else(unknown)
@@ -61,10 +61,12 @@ fn send(message: Message, patient: bool) -> Result<(), DeliveryProblem> {
     }
 }
 
-/// If `sent` is an error, prints it on the console.
-pub(super) fn note_if_dropped(sent: Result<(), DeliveryProblem>) {
-    if let Err(why) = sent {
-        extension::get().note(&why.to_string());
+/// Reports a problem with a message to the test.
+pub(super) fn report(sent: Result<(), DeliveryProblem>) {
+    let Err(problem) = sent else { return };
+    match runtime::get() {
+        Some(node) if problem.is_loss() => node.report_lost(&problem.to_string()),
+        _ => extension::get().undelivered(&problem),
     }
 }
 
@@ -82,23 +84,35 @@ pub fn mailbox<T>(name: &str) -> Mailbox<T> {
 }
 
 /// Sends `message` to the mailbox `name` in the root scope of the node with the id `home`. That node must run the same
-/// build as this process. If the message is dropped, a console note reports this.
+/// build as this process.
 pub fn send_to_root<M: Serialize>(home: u128, name: &str, message: &M) {
     let to = Target::Address { home, table: ROOT, name: name.to_owned() };
-    send_encoded(Message::new(to, Encoding::Postcard, message));
+    encode_and_send(to, os::build_id(), message);
 }
 
-fn send_encoded(message: Result<Message, CodecError>) {
-    note_if_dropped(message.map_err(DeliveryProblem::Codec).and_then(|message| send(message, true)));
+/// Sends `message` to a mailbox whose process has the build id `build`.
+fn encode_and_send<M: Serialize>(to: Target, build: u128, message: &M) {
+    let is_local = matches!(to, Target::Address { home: its_home, .. } if its_home == home());
+    let relay = match runtime::get() {
+        Some(node) if !is_local && node.erlang.is_none() => node.spec.build,
+        _ => build,
+    };
+    let encoded = encode(to, Encoding::of_message(build, relay), message);
+    report(encoded.and_then(|message| send(message, true)));
+}
+
+pub(super) fn encode<M: Serialize>(to: Target, encoding: Encoding, message: &M) -> Result<Message, DeliveryProblem> {
+    let name = to.name().to_owned();
+    Message::new(to, encoding, message).map_err(|problem| DeliveryProblem::Codec { name, problem })
 }
 
 impl<T: Serialize> Address<T> {
     /// Sends `message` to the mailbox, which may be in this process, in one of its peers, in its origin, or in another
-    /// peer of that origin. If the message is dropped, the console says so.
+    /// peer of that origin. If the message is lost, the test gets a warning of the kind `lost`.
     ///
     /// See [`Mailbox`](crate::Mailbox) for an example.
     pub fn send(&self, message: impl Borrow<T>) {
-        send_encoded(Message::new(self.target(), self.encoding(os::build_id()), message.borrow()));
+        encode_and_send(self.target(), self.build, message.borrow());
     }
 }
 

@@ -3,12 +3,17 @@
 use std::ffi::OsString;
 use std::sync::OnceLock;
 
+use peer_base::os;
+use peer_base::util::truncate;
+
 use super::erlang_origin::ErlangOrigin;
 use super::input::Feeder;
-use crate::api::codec::Encoding;
 use crate::api::mailbox::Message;
 use crate::protocol::link::blocking::Outgoing;
 use crate::protocol::wire::message::{self, BootSpec, ToOrigin};
+
+/// An upper bound on the size of the header of a reply or a report, in bytes.
+pub(super) const MARGIN: usize = 64;
 
 pub(super) struct NodeRuntime {
     pub(super) spec: BootSpec,
@@ -41,14 +46,6 @@ impl NodeRuntime {
         }
     }
 
-    /// The encoding to use if the origin runs a different executable.
-    pub(super) fn names_encoding(&self) -> Encoding {
-        if self.erlang.is_some() {
-            return Encoding::Term;
-        }
-        Encoding::MessagePack
-    }
-
     pub(super) fn limit(&self) -> usize {
         self.spec.frame_limit as usize
     }
@@ -66,11 +63,21 @@ impl NodeRuntime {
             self.out.flush_if_idle();
         }
         if let Err(length) = fits {
-            self.note(&format!(
-                "dropped a message of {length} bytes for mailbox `{}`: the limit is {}",
+            self.report_lost(&format!(
+                "dropped a message of {length} bytes for mailbox `{}`: the limit is {}; raise the option `frame_limit`",
                 to.name(),
                 self.limit()
             ));
+        }
+    }
+
+    /// Reports an error that no caller receives. Erlang and older releases can only show it on the console.
+    pub(super) fn report_lost(&self, text: &str) {
+        let text = truncate::start(text, self.limit().saturating_sub(MARGIN));
+        if os::reads_values(self.spec.build) {
+            self.send(&ToOrigin::Lost { text }, &[]);
+        } else {
+            self.note(text);
         }
     }
 

@@ -18,6 +18,7 @@ use super::boot::{self, Prepared};
 use super::lead::Lead;
 use super::runtime::{self, NodeRuntime};
 use super::{barrier, call, descriptors, erlang, halt, route};
+use crate::api::codec::Encoding;
 use crate::api::mailbox::Message;
 use crate::diag::panic::{self, PanicOutput};
 use crate::protocol::link::blocking::Incoming;
@@ -93,12 +94,13 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
     loop {
         let frame = next_frame(node, &mut incoming);
         let Ok((message, payload)) = message::decode::<ToPeer<'_>>(&frame) else { protocol_broken(node) };
-        if !matches!(message, ToPeer::Call { .. }) {
+        if !matches!(message, ToPeer::Call { .. } | ToPeer::Apply { .. }) {
             incoming.acknowledge();
         }
-        let (seq, function) = match message {
-            ToPeer::Call { seq, function } => (Some(seq), function),
-            ToPeer::Cast { function } => (None, function),
+        let (seq, encoding, function) = match message {
+            ToPeer::Call { seq, function } => (Some(seq), function.encoding(), function),
+            ToPeer::Apply { seq, function } => (Some(seq), Encoding::Value, function),
+            ToPeer::Cast { function } => (None, function.encoding(), function),
             other => {
                 handle(node, other, payload);
                 buffers::recycle(frame);
@@ -122,7 +124,7 @@ fn serve(node: &'static NodeRuntime, lead: &'static Lead) {
         } else {
             lead.release(incoming);
         }
-        if !call::run(node, seq, &function, payload) {
+        if !call::run(node, seq, &function, encoding, payload) {
             node.out.flush();
         }
         buffers::recycle(frame);
@@ -156,7 +158,7 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         _ if erlang::intercept(node, &message, payload) => {}
         ToPeer::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
-            route::note_if_dropped(route::deliver(route::root(), message));
+            route::report(route::deliver(route::root(), message));
         }
         // Ignore the halt request if the node has crashed and is waiting for the origin to acknowledge the crash. The
         // crash ends the node as soon as this thread reads the acknowledgement.
@@ -191,7 +193,7 @@ fn handle(node: &'static NodeRuntime, message: ToPeer<'_>, payload: &[u8]) {
         ToPeer::Ping => node.send(&ToOrigin::Pong, &[]),
         // Ignore a second boot specification, and an I/O reply that was not requested. Calls and casts never get here,
         // because `serve` handles them.
-        ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Cast { .. } => {}
+        ToPeer::Boot(_) | ToPeer::IoReply | ToPeer::Call { .. } | ToPeer::Apply { .. } | ToPeer::Cast { .. } => {}
     }
 }
 

@@ -7,9 +7,11 @@
 //! [`message::ToOrigin::Bye`].
 //!
 //! Origin to peer: `Boot` (always the first frame, on standard input), `Call`, `Cast`, `Message`, `Halt`, `Shutdown`,
-//! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`.
+//! `Input`, `EndOfInput`, `Ping`, `Barrier`, `Backtrace`, `Places`, `IsCaught`, `Stacks`, `Seen`, `Apply`.
 //! Peer to origin: `Hello` (always the first frame), `Started`, `Reply`, `Panic`, `Refused`, `Message`, `Note`, `Pong`,
-//! `Bye`, `Arrive`, `Withdraw`.
+//! `Bye`, `Arrive`, `Withdraw`, `Lost`.
+//!
+//! `Apply` and `Lost` go only to a build that [knows them](peer_base::os::reads_values).
 
 pub mod dialect;
 pub mod frame;

@@ -10,7 +10,7 @@ use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::{self, ToPeer};
 use tokio::sync::oneshot;
 
-use crate::link::pending_calls::{CallAnswer, CallName, QUESTION};
+use crate::link::pending_calls::{CallAnswer, CallName, Caller, QUESTION};
 use crate::options::kind::Dialect;
 use crate::os::stack_copy::ProcessCopy;
 use crate::state::incarnation::Incarnation;
@@ -59,11 +59,11 @@ fn ask<'a>(peer: &Incarnation, deadline: Deadline, question: &dyn Fn(u64) -> ToP
         return Vec::new();
     }
     let seq = peer.link.calls.number();
-    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), deadline);
+    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), Caller::Library, deadline);
     if !peer.link.outbox.send(&message::small(&question(seq))) {
         return Vec::new();
     }
-    match threads::block_on(answer) {
+    match threads::block_on(answer).map(|arrival| arrival.answer) {
         Ok(CallAnswer::Reply(found)) => found,
         _ => Vec::new(),
     }

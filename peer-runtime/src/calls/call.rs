@@ -12,22 +12,24 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::task::{Context, Poll};
-use std::time::Duration;
+use std::task::{Context, Poll, ready};
+use std::time::{Duration, Instant};
 
 use peer_base::util::buffers;
 use peer_base::util::timeouts::{CALL, Deadline};
-use peer_node::api::codec;
+use peer_node::api::{codec, value};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::wire::message::Refusal;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 
-use super::backtraces;
-use crate::link::pending_calls::{CallAnswer, CallName};
+use super::spawned::{self, TaskId};
+use super::{backtraces, lost};
+use crate::link::pending_calls::{Arrival, CallAnswer, CallName, Caller};
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
+use crate::verdicts::lost_error::LostError;
 use crate::verdicts::observation::Observation;
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
@@ -40,7 +42,8 @@ const STALLED: &str = "a fault of the node's disk is holding or delaying a sync;
 ///
 /// [`Peer::call`](crate::Peer::call) and [`Peer::apply`](crate::Peer::apply) return this future. It waits 5 s for the
 /// result, unless [`timeout`](Self::timeout) sets another limit. After a timeout or a drop of the future, the function
-/// keeps running in the node, and reports show the call until the function finishes.
+/// keeps running in the node, and reports show the call until the function finishes. If it then fails, the test gets a
+/// [warning](crate::Warning::Lost).
 ///
 /// A call does not time out if its node has exited before the limit. It fails with the reason of that exit. After a
 /// crash, this can take up to 40 s longer than the limit, because the origin first waits for the node's descendants and
@@ -70,12 +73,26 @@ struct UntypedCall {
     name: CallName,
     timeout: Duration,
     state: CallState,
+    created_in: Option<TaskId>,
+    /// Known from the first poll on.
+    caller: Caller,
+}
+
+/// How a call has ended.
+pub(super) struct Outcome<R> {
+    pub(super) result: Result<R, Error>,
+    /// When the answer arrived, or when the node began to go down.
+    pub(super) at: Instant,
+    /// Describes the result if it is an `Err` that the function has returned as its value.
+    pub(super) returned_err: Option<String>,
+    /// Whether the result is `false`, `None` or such an `Err`.
+    pub(super) is_negative: bool,
 }
 
 enum CallState {
     Failed(Option<Error>),
     Unsent { seq: u64, frame: Vec<u8> },
-    Sent { seq: u64, answer: oneshot::Receiver<CallAnswer> },
+    Sent { seq: u64, answer: oneshot::Receiver<Arrival> },
     Done,
 }
 
@@ -90,13 +107,53 @@ impl<R> Call<R> {
             Ok((seq, frame)) => CallState::Unsent { seq, frame },
             Err(error) => CallState::Failed(Some(error)),
         };
-        Self { call: UntypedCall { peer, name, timeout: CALL, state }, decode }
+        let created_in = TaskId::current();
+        Self { call: UntypedCall { peer, name, timeout: CALL, state, created_in, caller: Caller::Test }, decode }
     }
 
     /// Sets the time limit, measured from the first poll. The limit can be [`UNLIMITED`](crate::UNLIMITED).
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.call.timeout = timeout;
         self
+    }
+
+    pub(super) fn peer(&self) -> &Incarnation {
+        &self.call.peer
+    }
+
+    pub(super) fn poll_outcome(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<R>> {
+        let Outcome { result, at, returned_err, is_negative } = ready!(self.call.poll(cx));
+        let result = result.and_then(|payload| self.decoded(payload));
+        Poll::Ready(Outcome { result, at, returned_err, is_negative })
+    }
+
+    fn decoded(&self, payload: Vec<u8>) -> Result<R, Error> {
+        let undecoded = |problem: codec::CodecError| {
+            self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem.to_string())
+        };
+        let result = (self.decode)(&payload).map_err(undecoded)?;
+        if codec::is_err::<R>(&payload) {
+            self.call.peer.link.calls.returned_err(self.call.name.shown());
+        }
+        buffers::recycle(payload);
+        Ok(result)
+    }
+
+    /// Returns the failure that the test misses if it never gets this outcome.
+    pub(super) fn failure(&self, outcome: &Outcome<R>) -> Option<LostError> {
+        match &outcome.result {
+            _ if self.call.caller == Caller::Library => None,
+            Ok(_) => Some(lost::of_failure(&self.call.name, outcome.returned_err.as_ref()?, outcome.at)),
+            Err(error) => lost::of_error(error, outcome.at),
+        }
+    }
+
+    /// Returns the result for the code that awaits a future which the task `created_in` has created.
+    pub(super) fn hand_out(&self, mut outcome: Outcome<R>, created_in: Option<TaskId>) -> Result<R, Error> {
+        if let Some(failure) = self.failure(&outcome) {
+            spawned::watch(self.peer(), failure, outcome.result.as_mut().err(), created_in);
+        }
+        outcome.result
     }
 }
 
@@ -114,7 +171,10 @@ impl UntypedCall {
         let (seq, frame) = (*seq, std::mem::take(frame));
         self.state = CallState::Done;
         self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
-        let answer = self.peer.link.calls.add(seq, self.name.clone(), Deadline::of_user(self.timeout));
+        if !self.peer.owner.errors_reach_test() {
+            self.caller = Caller::Library;
+        }
+        let answer = self.peer.link.calls.add(seq, self.name.clone(), self.caller, Deadline::of_user(self.timeout));
         // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.
         self.peer.link.outbox.send(&frame);
         buffers::recycle(frame);
@@ -123,32 +183,48 @@ impl UntypedCall {
     }
 
     /// Returns the encoded result.
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Vec<u8>, Error>> {
-        if let Err(error) = self.send() {
-            return Poll::Ready(Err(error));
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Outcome<Vec<u8>>> {
+        let Arrival { answer, mut at } = match ready!(self.poll_arrival(cx)) {
+            Ok(arrival) => arrival,
+            Err(error) => {
+                let at = self.peer.life.end_began_at().unwrap_or_else(Instant::now);
+                return Poll::Ready(Outcome { result: Err(error), at, returned_err: None, is_negative: false });
+            }
+        };
+
+        let mut returned_err = None;
+        let mut is_negative = false;
+        match &answer {
+            CallAnswer::Reply(payload) => {
+                returned_err = answer.failure();
+                is_negative = value::is_negative(payload);
+            }
+            // A crash is reported late, and the errors that it causes in other nodes may overtake it.
+            CallAnswer::Down(_) => at = self.peer.life.end_began_at().unwrap_or(at),
+            _ => {}
         }
-        let answer = match &mut self.state {
+        Poll::Ready(Outcome { result: self.result(answer), at, returned_err, is_negative })
+    }
+
+    fn poll_arrival(&mut self, cx: &mut Context<'_>) -> Poll<Result<Arrival, Error>> {
+        self.send()?;
+        let arrival = match &mut self.state {
             CallState::Failed(error) => {
                 let polled_again =
                     || Error::new(ErrorKind::Io, "call", "the future was polled again after it had failed");
                 return Poll::Ready(Err(error.take().unwrap_or_else(polled_again)));
             }
-            CallState::Sent { answer, .. } => match Pin::new(answer).poll(cx) {
-                Poll::Pending => return Poll::Pending,
-                // The fallback should never be needed, because every pending call is answered before its sender is
-                // dropped.
-                Poll::Ready(answer) => answer.unwrap_or(CallAnswer::TimedOut),
-            },
+            // The fallback should never be needed, because every pending call is answered before its sender is dropped.
+            CallState::Sent { answer, .. } => {
+                ready!(Pin::new(answer).poll(cx)).unwrap_or_else(|_| Arrival::now(CallAnswer::TimedOut))
+            }
             CallState::Unsent { .. } | CallState::Done => {
-                return Poll::Ready(Err(Error::new(
-                    ErrorKind::Io,
-                    self.operation(),
-                    "the future was polled after completion",
-                )));
+                let what = "the future was polled after completion";
+                return Poll::Ready(Err(Error::new(ErrorKind::Io, self.operation(), what)));
             }
         };
         self.state = CallState::Done;
-        Poll::Ready(self.result(answer))
+        Poll::Ready(Ok(arrival))
     }
 
     fn result(&self, answer: CallAnswer) -> Result<Vec<u8>, Error> {
@@ -209,25 +285,19 @@ impl<R: DeserializeOwned> Future for Call<R> {
     type Output = Result<R, Error>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        self.call.poll(cx).map(|payload| {
-            let payload = payload?;
-            let undecoded = |problem: codec::CodecError| {
-                self.call.undecoded(payload.len(), std::any::type_name::<R>(), &problem.to_string())
-            };
-            let result = (self.decode)(&payload).map_err(undecoded)?;
-            if codec::is_err::<R>(&payload) {
-                self.call.peer.link.calls.returned_err(self.call.name.shown());
-            }
-            buffers::recycle(payload);
-            Ok(result)
-        })
+        let outcome = ready!(self.poll_outcome(cx));
+        Poll::Ready(self.hand_out(outcome, self.call.created_in))
     }
 }
 
 impl Drop for UntypedCall {
     fn drop(&mut self) {
-        if let CallState::Sent { seq, .. } = &self.state {
-            self.peer.link.calls.give_up(*seq);
+        let CallState::Sent { seq, answer } = &mut self.state else { return };
+        // From now on, an answer stays with the I/O thread.
+        answer.close();
+        match answer.try_recv() {
+            Ok(arrival) if self.caller == Caller::Test => lost::answer(&self.peer, &self.name, &arrival),
+            _ => self.peer.link.calls.give_up(*seq),
         }
     }
 }

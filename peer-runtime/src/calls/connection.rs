@@ -1,5 +1,6 @@
 //! Reads the frames and the console text that one peer sends.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::pin::pin;
@@ -7,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use peer_base::diag::reason::Reason;
+use peer_base::util::mutex::Mutex;
 use peer_base::util::{buffers, io_thread};
 use peer_node::api::codec;
 use peer_node::api::mailbox::Message;
@@ -17,7 +19,7 @@ use peer_report::facts::timeline::ActivityKind;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use super::barrier;
+use super::{barrier, lost};
 use crate::link::first_edition;
 use crate::link::handshake::{self, Hello};
 use crate::link::pending_calls::CallAnswer;
@@ -27,6 +29,7 @@ use crate::output::journal::Source;
 use crate::state::condition;
 use crate::state::incarnation::Incarnation;
 use crate::verdicts::incident::InnerCrash;
+use crate::verdicts::lost_error::one_line;
 use crate::verdicts::owner::PeerEvent;
 
 /// Maximum number of bytes to read after a peer has exited, in case a child process keeps writing. This is more than a
@@ -236,7 +239,15 @@ enum NextRead {
     Text,
 }
 
+/// The ids that the nodes of this process have had in their mailbox addresses. An address may outlive its node.
+static HOMES: Mutex<BTreeSet<u128>> = Mutex::new(BTreeSet::new());
+
+pub(crate) fn has_greeted(home: u128) -> bool {
+    HOMES.lock().contains(&home)
+}
+
 pub(crate) fn greet(peer: &Incarnation, hello: Hello) {
+    HOMES.lock().insert(hello.home);
     peer.identity.os_pid.store(hello.os_pid, Ordering::Relaxed);
     if peer.process.has_descendant(hello.os_pid) {
         *peer.link.behind_prefix.lock() = Some(hello.os_pid);
@@ -247,8 +258,15 @@ pub(crate) fn greet(peer: &Incarnation, hello: Hello) {
 
 /// Completes the call number `seq` with `answer`.
 pub(crate) fn answered(peer: &Incarnation, seq: u64, answer: CallAnswer) {
-    if let Some((function, since)) = peer.link.calls.answer(seq, answer) {
-        peer.history.add(ActivityKind::Call, function, since);
+    let Some((mut call, is_kept)) = peer.link.calls.remove(seq) else { return };
+
+    // Record the call before its caller wakes, because the timeline ends when that caller fails its test.
+    let error = answer.failure().map(|text| one_line(&text));
+    if is_kept || error.is_some() {
+        peer.history.add_with_error(ActivityKind::Call, call.name.shown(), call.since, error);
+    }
+    if let Some(unheard) = call.answer(answer) {
+        lost::answer(peer, &call.name, &unheard);
     }
 }
 
@@ -288,7 +306,9 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
         }
         ToOrigin::Message { to, type_name, encoding } => {
             let message = Message { to, type_name: type_name.to_owned(), encoding, payload: payload.to_vec() };
-            peer.event(PeerEvent::Message(message));
+            if let Err(problem) = peer.owner.deliver(message) {
+                lost::undelivered(peer, &problem);
+            }
         }
         ToOrigin::Started { node } => {
             node.clone_into(&mut peer.identity.node.lock());
@@ -296,6 +316,7 @@ fn handle(context: &ConnectionContext, frame: &[u8]) -> Result<NextRead, Reason>
             return Ok(NextRead::ControlTask);
         }
         ToOrigin::Note { text } => peer.console.note(text),
+        ToOrigin::Lost { text } => lost::in_node(peer, text),
         ToOrigin::Pong => peer.link.probe.lock().answered(),
         ToOrigin::Hello { .. } => return Err(Reason::Protocol("a second hello".to_owned())),
         ToOrigin::Bye => {

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use peer_node::api::codec::{self, CodecError, Encoding};
-use peer_node::api::mailbox::{Message, Target};
+use peer_node::api::mailbox::{Message, Recipient};
+use peer_node::api::value;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry;
 use peer_node::protocol::wire::frame;
@@ -13,6 +14,7 @@ use serde::Serialize;
 
 use crate::options::Input;
 use crate::options::kind::{Dialect, PeerKind};
+use crate::os;
 use crate::state::erlang_peer::ErlangPeer;
 use crate::state::incarnation::Incarnation;
 
@@ -33,6 +35,7 @@ pub(crate) fn typed_call(peer: &Incarnation, name: &str, encode: &Encode<'_>) ->
 pub(crate) fn named_call<A: Serialize>(
     peer: &Incarnation,
     function: Function<'_>,
+    encoding: Encoding,
     args: &A,
 ) -> Result<(u64, Vec<u8>), Error> {
     let text = function.to_string();
@@ -40,11 +43,16 @@ pub(crate) fn named_call<A: Serialize>(
     check_node(peer, operation)?;
     check_names(peer, &function, &operation)?;
     let seq = peer.link.calls.number();
-    let encode = |out: &mut Vec<u8>| match names_encoding(peer) {
+    let encode = |out: &mut Vec<u8>| match encoding {
         Encoding::Term => peer.erlang.append_arguments(args, out),
+        Encoding::Value => Ok(value::append(args, out)?),
         _ => codec::to_message_pack(args, out),
     };
-    let frame = frame(peer, &ToPeer::Call { seq, function }, &encode, &operation)?;
+    let head = match encoding {
+        Encoding::Value => ToPeer::Apply { seq, function },
+        _ => ToPeer::Call { seq, function },
+    };
+    let frame = frame(peer, &head, &encode, &operation)?;
     Ok((seq, frame))
 }
 
@@ -74,6 +82,8 @@ fn check_names(peer: &Incarnation, function: &Function<'_>, operation: &dyn Fn()
 pub(crate) fn names_encoding(peer: &Incarnation) -> Encoding {
     match peer.identity.kind {
         PeerKind::Erlang => Encoding::Term,
+        PeerKind::Node => Encoding::Value,
+        _ if peer.link.hello.get().is_some_and(|hello| os::reads_values(hello.build)) => Encoding::Value,
         _ => Encoding::MessagePack,
     }
 }
@@ -87,12 +97,13 @@ pub(crate) fn cast(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Resul
     Ok(())
 }
 
-pub(crate) fn message<M: Serialize>(peer: &Incarnation, to: Target, message: &M) -> Result<(), Error> {
+pub(crate) fn message<M: Serialize>(peer: &Incarnation, to: Recipient, message: &M) -> Result<(), Error> {
+    let Recipient { target: to, build } = to;
     let operation = format!("message to mailbox `{}`", to.name());
-    let encoding = if peer.link.same_build() { Encoding::Postcard } else { names_encoding(peer) };
-    let message = match encoding {
-        Encoding::Term => peer.erlang.message(to, message),
-        _ => Message::new(to, encoding, message),
+    let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
+    let message = match peer.identity.kind {
+        PeerKind::Erlang => peer.erlang.message(to, message),
+        _ => Message::new(to, Encoding::of_message(build.unwrap_or(peer_build), peer_build), message),
     };
     let message = message
         .map_err(|problem| peer.error(ErrorKind::Codec, operation, format!("cannot encode the message: {problem}")))?;
@@ -127,13 +138,6 @@ pub(crate) fn feed_end(peer: &Incarnation) -> Result<(), Error> {
         Some(Dialect::Rust) => send_frame(peer, &message::small(&ToPeer::EndOfInput), operation),
         Some(Dialect::Erlang) => peer.check_running(operation).map(|()| peer.erlang.end_input()),
         None => peer.check_running(operation).map(|()| peer.link.outbox.finish()),
-    }
-}
-
-/// Prints the error of a failed send on the console, for operations that do not return errors to their caller.
-pub(crate) fn note_failure(peer: &Incarnation, sent: Result<(), Error>) {
-    if let Err(error) = sent {
-        peer.console.note(&error.without_output().to_string());
     }
 }
 

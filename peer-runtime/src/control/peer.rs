@@ -11,6 +11,7 @@ use peer_base::util::mutex::Mutex;
 use peer_node::api::barrier::Barrier;
 use peer_node::api::codec::{self, Encoding};
 use peer_node::api::mailbox::Recipient;
+use peer_node::api::value;
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 use peer_node::protocol::wire::message::Function;
@@ -19,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 use super::line_wait::{LinePattern, LineWait};
 use crate::calls::call::Call;
-use crate::calls::send;
+use crate::calls::{lost, send};
 use crate::link::pending_calls::CallName;
 use crate::options::StartOptions;
 use crate::output::journal::Loss;
@@ -66,6 +67,19 @@ impl Peer {
     /// - `is_timeout` if the result took too long
     /// - `is_noconnection`, at once, if the node is booting, stopping or down, or goes down during the call
     /// - `is_too_large` if the arguments or the result exceed `frame_limit`
+    /// - `is_badarg` if the type of an argument refuses its value in the node, and `is_codec` if any other encoding or
+    ///   decoding fails; both errors have the message of the type
+    ///
+    /// # Values
+    /// A value that survives a round trip through serde_json arrives equal. So do `Some(None)`, `Some(())`, 128-bit
+    /// integers, NaN and maps with any keys. The same holds for casts, messages, shared functions and shared hooks.
+    ///
+    /// - A value may be nested 512 levels deep. Each sequence, map, struct, variant and `Some` is a level, and so is the
+    ///   tuple of arguments.
+    /// - A type gets only what its own serde code keeps. A `skip` field gets its default, an untagged enum takes the
+    ///   first variant that fits, and a tagged or flattened type refuses 128-bit integers.
+    /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one that it has in JSON.
+    /// - serde_json's `RawValue` arrives, but it cannot be read from a value of another type.
     #[doc(alias("rpc", "erpc"))]
     pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
     where
@@ -83,8 +97,8 @@ impl Peer {
         // Only the type name of `function` is needed, not its value.
         let _ = function;
         let current = self.current();
-        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out));
-        Call::new(current, shown, frame, codec::from_postcard)
+        let frame = send::typed_call(&current, std::any::type_name::<F>(), &|out| Ok(F::encode(&args, out)?));
+        Call::new(current, shown, frame, |bytes| Ok(value::decode(bytes)?))
     }
 
     /// Calls the function `name` in `module` on the node. The node may run any build, including a different executable.
@@ -97,16 +111,15 @@ impl Peer {
     /// the `#[remote]` functions of every crate that it uses. If `main.rs` uses nothing from your library, add
     /// `use mydb as _;` to it.
     ///
-    /// Arguments and results are encoded with their field names, so that the two builds may differ. Each byte of a
-    /// `Vec<u8>` is encoded separately, whereas [`call`](Self::call) copies it as a whole, also inside other types.
-    /// Mark a large `Vec<u8>` with the crate `serde_bytes`.
+    /// Arguments and results are encoded with their field names, so that the two builds may differ. The same
+    /// [values](Self::call#values) arrive as with `call`, if their types read the names that they write. A server that was
+    /// built with release 5c6e9f81 or an older one gets MessagePack, which turns `Some(None)` and `Some(())` into `None`.
     ///
     /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler checks.
     ///
     /// # Errors
     /// The same as [`call`](Self::call). In addition, `is_badarg` if the node cannot decode the arguments; this error
-    /// shows the signatures of both the caller and the function. Arguments are encoded as MessagePack, which does not
-    /// distinguish `Some(None)` from `None`.
+    /// shows the signatures of both the caller and the function.
     ///
     /// For an Erlang or Elixir node, the arguments and the result are Erlang terms. If the function raises an
     /// exception, the error's `exception` method returns it.
@@ -128,8 +141,10 @@ impl Peer {
         let signature = format!("{name}{} -> {}", std::any::type_name::<A>(), std::any::type_name::<R>());
         let function = Function::Named { module, name, signature: &signature };
         let current = self.current();
-        let frame = send::named_call(&current, function, &args);
-        let decode = match send::names_encoding(&current) {
+        let encoding = send::names_encoding(&current);
+        let frame = send::named_call(&current, function, encoding, &args);
+        let decode = match encoding {
+            Encoding::Value => |bytes: &[u8]| Ok(value::decode_by_name(bytes)?),
             Encoding::Term => codec::from_term,
             _ => codec::from_message_pack,
         };
@@ -154,10 +169,9 @@ impl Peer {
     #[cfg(feature = "erlang")]
     pub fn apply_cast<A: Serialize>(&self, module: &str, name: &str, args: A) {
         let current = self.current();
-        send::note_failure(
-            &current,
-            send::cast_named(&current, Function::Named { module, name, signature: "" }, &args),
-        );
+        if let Err(error) = send::cast_named(&current, Function::Named { module, name, signature: "" }, &args) {
+            lost::unsent(&current, &error);
+        }
     }
 
     /// Evaluates source code in an Erlang node, and returns its value. The code is Elixir if the node was started with
@@ -182,8 +196,8 @@ impl Peer {
         crate::erlang::Eval::new(self.current(), code.into())
     }
 
-    /// Calls `function` on the node without waiting for the result. Any error is shown on the console. Mirrors OTP's
-    /// `cast/4`.
+    /// Calls `function` on the node without waiting for the result. If it cannot run or returns an `Err`, the test gets a
+    /// [warning](crate::Warning::Lost). Mirrors OTP's `cast/4`.
     ///
     /// Like [`send`](Self::send), it returns no error if the node is down. Reports do not list a cast among the running
     /// calls.
@@ -193,11 +207,13 @@ impl Peer {
     {
         let _ = function;
         let current = self.current();
-        send::note_failure(&current, send::cast(&current, std::any::type_name::<F>(), &|out| F::encode(&args, out)));
+        if let Err(error) = send::cast(&current, std::any::type_name::<F>(), &|out| Ok(F::encode(&args, out)?)) {
+            lost::unsent(&current, &error);
+        }
     }
 
     /// Sends `message` to a mailbox of the node, by name or address. Messages from one task to one mailbox arrive in
-    /// order. If a message cannot be sent, the console shows why. Mirrors OTP's `send/3`.
+    /// order. If a message is lost, the test gets a [warning](crate::Warning::Lost). Mirrors OTP's `send/3`.
     ///
     /// ```
     /// use peer::prelude::*;
@@ -211,7 +227,9 @@ impl Peer {
     /// ```
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let current = self.current();
-        send::note_failure(&current, send::message(&current, to.into().0, &message));
+        if let Err(error) = send::message(&current, to.into(), &message) {
+            lost::unsent(&current, &error);
+        }
     }
 
     /// Waits at the barrier `name` of the scope that owns this peer. All peers of a scope share the scope's barriers.

@@ -11,7 +11,7 @@ use peer_node::protocol::wire::message::{self, Function, Refusal, ToPeer};
 use peer_node::term::{self, Atom, Term};
 
 use crate::calls::connection;
-use crate::link::pending_calls::{CallAnswer, CallName, QUESTION};
+use crate::link::pending_calls::{CallAnswer, CallName, Caller, QUESTION};
 use crate::state::incarnation::Incarnation;
 
 /// Time limit for the Erlang node to format an exception as text.
@@ -126,10 +126,10 @@ pub(super) async fn call_encoded(
     if let Err(error) = message::append(&mut frame, peer.link.frame_limit, &head, arguments) {
         return CallAnswer::Refused(Refusal::TooLarge, error.to_string());
     }
-    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), deadline);
+    let answer = peer.link.calls.add(seq, CallName::of(QUESTION), Caller::Library, deadline);
     peer.link.outbox.send(&frame);
     // The fallback should never be needed, because every pending call is answered before its sender is dropped.
-    answer.await.unwrap_or(CallAnswer::TimedOut)
+    answer.await.map_or(CallAnswer::TimedOut, |arrival| arrival.answer)
 }
 
 /// Builds the exception that stands in for a term that cannot be decoded.

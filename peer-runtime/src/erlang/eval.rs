@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use peer_base::util::timeouts::CALL;
-use peer_node::api::codec::CodecError;
+use peer_node::api::codec::{CodecError, Encoding};
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::wire::message::Function;
 use peer_node::term::{Atom, Charlist, Term};
@@ -61,7 +61,8 @@ impl<R> Eval<R> {
     }
 
     async fn call(&self, module: &str, name: &str, args: impl Serialize) -> Result<Vec<Term>, Error> {
-        let frame = send::named_call(&self.peer, Function::Named { module, name, signature: "" }, &args);
+        let frame =
+            send::named_call(&self.peer, Function::Named { module, name, signature: "" }, Encoding::Term, &args);
         let decode = |bytes: &[u8]| Term::decode(bytes).map_err(|problem| CodecError::Term(problem.into()));
         let call = Call::new(Arc::clone(&self.peer), CallName::of(EVAL), frame, decode);
         match call.timeout(self.timeout).await? {

@@ -1,11 +1,11 @@
-//! Fuzzes the payload codec that identical builds use. It must read and write exactly the same bytes as postcard.
+//! Fuzzes the encoding of users' values.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
 
-use peer_node::api::codec;
-use serde::de::{SeqAccess, Visitor};
+use peer_node::api::value;
+use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 
 /// A type that covers every kind of value in serde's data model.
@@ -13,12 +13,33 @@ use serde::{Deserialize, Deserializer, Serialize};
 enum Value {
     Unit,
     Rows(Vec<Vec<u8>>),
-    Entry { key: String, data: Option<Vec<u8>> },
+    Entry {
+        key: String,
+        data: Option<Vec<u8>>,
+    },
     Map(BTreeMap<Vec<u8>, Result<Box<[u8]>, ()>>),
     Structs(Structs),
     Integers((i8, i16, i32, i64, i128), (u16, u32, u64, u128)),
     Scalars(bool, char, f32, f64, IpAddr),
     NotByteVectors(Vec<i8>, VecDeque<u8>, [u8; 2], #[serde(deserialize_with = "reversed")] Vec<u8>),
+    Options(Option<Option<()>>, Option<Box<Value>>),
+    Tagged(Tagged),
+    Renamed {
+        #[serde(skip_serializing_if = "Option::is_none")]
+        skipped: Option<u8>,
+        #[serde(rename(serialize = "other"))]
+        name: u8,
+    },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    Table {
+        by_number: BTreeMap<i8, char>,
+        #[serde(flatten)]
+        structs: Structs,
+    },
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -35,7 +56,7 @@ struct Marker;
 #[derive(Debug, Serialize, Deserialize)]
 struct Wrapper(Vec<u8>);
 
-/// Deserializes a `Vec<u8>` through a custom visitor, as user code might.
+/// Deserializes a `Vec<u8>` backwards, through a custom visitor, as user code might.
 fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     struct Reversed;
     impl<'de> Visitor<'de> for Reversed {
@@ -56,15 +77,20 @@ fn reversed<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<u8>, D::Error> {
     from.deserialize_seq(Reversed)
 }
 
-/// Decodes a payload with this crate and with postcard, and encodes it again with both.
+/// No decoder may panic, and a decoded value must survive further round trips.
 pub fn payloads(bytes: &[u8]) -> bool {
-    let mut rest = bytes;
-    let ours = codec::take::<Value>(&mut rest).map(|value| (value, rest)).map_err(|error| error.to_string());
-    let theirs = postcard::take_from_bytes::<Value>(bytes).map_err(|error| error.to_string());
-    // Compare the debug output, since NaN does not equal itself.
-    assert_eq!(format!("{ours:?}"), format!("{theirs:?}"));
-    let Ok((value, _)) = ours else { return false };
-    assert_eq!(Ok(codec::encoded(&value)), postcard::to_extend(&value, Vec::new()));
+    assert!(!value::is_err(bytes) || value::is_negative(bytes));
+    assert!(value::describe(bytes).len() < 2_000);
+    drop(value::decode_by_name::<IgnoredAny>(bytes));
+    drop(value::decode_same_type::<Value>(bytes));
+
+    let Ok(decoded) = value::decode::<Value>(bytes) else { return false };
+    let round_trip = |sent: &Value| {
+        let bytes = value::encode(sent).expect("what was decoded can be encoded");
+        value::decode::<Value>(&bytes).expect("what was encoded can be decoded")
+    };
+    // The second trip undoes `reversed`. Compare the debug output, since NaN does not equal itself.
+    assert_eq!(format!("{:?}", round_trip(&round_trip(&decoded))), format!("{decoded:?}"));
     true
 }
 
@@ -80,6 +106,13 @@ pub(super) fn seeds() -> Vec<Vec<u8>> {
         Value::Integers((-1, -300, i32::MIN, i64::MAX, i128::MIN), (300, 1, u64::MAX, u128::MAX)),
         Value::Scalars(true, '日', 0.5, -2.0, [127, 0, 0, 1].into()),
         Value::NotByteVectors(vec![-1], [1, 200].into(), [3, 4], vec![5, 6]),
+        Value::Options(Some(None), Some(Value::Options(Some(Some(())), None).into())),
+        Value::Tagged(Tagged::Table {
+            by_number: [(-1, 'a')].into(),
+            structs: Structs { pair: Pair(Marker, Wrapper(vec![])) },
+        }),
+        Value::Renamed { skipped: None, name: 1 },
+        Value::Renamed { skipped: Some(2), name: 1 },
     ];
-    values.iter().map(|value| postcard::to_extend(value, Vec::new()).unwrap()).collect()
+    values.iter().map(|seed| value::encode(seed).unwrap()).collect()
 }

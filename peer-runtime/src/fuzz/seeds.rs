@@ -103,6 +103,7 @@ fn to_peer() -> Vec<Vec<u8>> {
         frame(&ToPeer::Barrier { id: 1, verdict: BarrierOutcome::Passed }, &[]),
         frame(&ToPeer::Barrier { id: u64::MAX, verdict: BarrierOutcome::Broken(broken) }, &[]),
         frame(&ToPeer::Backtrace { seq: 300, panic: 2 }, &[]),
+        frame(&ToPeer::Apply { seq: 2, function: Function::Named { module: "kv", name: "len", signature: "" } }, &[0]),
     ]
 }
 
@@ -124,6 +125,7 @@ fn to_origin() -> Vec<Vec<u8>> {
         frame(&arrive(300, Members::All, UNLIMITED), &[]),
         frame(&arrive(1, Members::Count(4), BARRIER), &[]),
         frame(&ToOrigin::Withdraw { id: 300 }, &[]),
+        frame(&ToOrigin::Lost { text: "a cast has failed" }, &[]),
     ]
 }
 

@@ -10,6 +10,7 @@ use peer_base::diag::reason::Reason;
 use peer_base::util::mutex::Mutex;
 use peer_base::util::sort;
 use peer_base::util::timeouts::{self, Deadline, EXIT_REPORT};
+use peer_node::api::value;
 use peer_node::diag::error::Exception;
 use peer_node::diag::panic::RemotePanic;
 use peer_node::protocol::wire::message::Refusal;
@@ -30,6 +31,39 @@ pub(crate) enum CallAnswer {
     Refused(Refusal, String),
     TimedOut,
     Down(Reason),
+}
+
+impl CallAnswer {
+    /// Describes the failure that the node has reported, including an `Err` that the function has returned as its value.
+    pub(crate) fn failure(&self) -> Option<String> {
+        match self {
+            Self::Reply(payload) if value::is_err(payload) => Some(format!("it returned {}", value::describe(payload))),
+            Self::Panic(panic) => Some(panic.without_backtrace()),
+            Self::Raised(exception) => Some(exception.to_string()),
+            Self::Refused(_, text) => Some(text.clone()),
+            Self::Reply(_) | Self::TimedOut | Self::Down(_) => None,
+        }
+    }
+}
+
+/// An answer, and when the origin got it.
+pub(crate) struct Arrival {
+    pub(crate) answer: CallAnswer,
+    pub(crate) at: Instant,
+}
+
+impl Arrival {
+    pub(crate) fn now(answer: CallAnswer) -> Self {
+        Self { answer, at: Instant::now() }
+    }
+}
+
+/// Who gets the error of a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Caller {
+    Test,
+    /// A history, the nemesis, a cleanup or an internal query.
+    Library,
 }
 
 /// The calls in flight. A call is in flight from the first poll of its future until the node replies or exits, even if
@@ -53,12 +87,13 @@ struct CallTable {
     kept: Option<Instant>,
 }
 
-struct PendingCall {
-    name: CallName,
-    since: Instant,
+pub(crate) struct PendingCall {
+    pub(crate) name: CallName,
+    pub(crate) since: Instant,
+    made_by: Caller,
     /// The deadline, and the channel to the caller. `None` if the call has timed out or was dropped, although it still
     /// runs in the node.
-    caller: Option<(Deadline, oneshot::Sender<CallAnswer>)>,
+    caller: Option<(Deadline, oneshot::Sender<Arrival>)>,
 }
 
 impl PendingCall {
@@ -77,13 +112,14 @@ impl PendingCall {
         }
     }
 
-    /// Sends `answer` to the caller. Returns the function name and the start time of the call.
-    fn answer(self, answer: CallAnswer) -> (Arc<str>, Instant) {
-        if let Some((_, caller)) = self.caller {
-            // The send fails if the `Call` future was dropped.
-            let _ = caller.send(answer);
-        }
-        (self.name.shown(), self.since)
+    /// Sends `answer` to the caller. Returns it instead if the caller is the test, and has stopped waiting.
+    pub(crate) fn answer(&mut self, answer: CallAnswer) -> Option<Arrival> {
+        let arrival = Arrival::now(answer);
+        let unheard = match self.caller.take() {
+            Some((_, caller)) => caller.send(arrival).err(),
+            None => Some(arrival),
+        };
+        if self.made_by == Caller::Test { unheard } else { None }
     }
 }
 
@@ -103,7 +139,7 @@ impl PendingCalls {
     /// running time.
     pub(crate) fn in_flight(&self) -> Vec<CallInFlight> {
         let now = Instant::now();
-        let in_flight = |PendingCall { name, since, caller }: &PendingCall| CallInFlight {
+        let in_flight = |PendingCall { name, since, caller, .. }: &PendingCall| CallInFlight {
             name: name.clone(),
             time: now.saturating_duration_since(*since),
             has_caller: caller.is_some(),
@@ -114,15 +150,23 @@ impl PendingCalls {
         calls
     }
 
-    pub(crate) fn add(&self, seq: u64, name: CallName, deadline: Deadline) -> oneshot::Receiver<CallAnswer> {
+    pub(crate) fn add(
+        &self,
+        seq: u64,
+        name: CallName,
+        made_by: Caller,
+        deadline: Deadline,
+    ) -> oneshot::Receiver<Arrival> {
         let (caller, receiver) = oneshot::channel();
         let mut table = self.table.lock();
         if let Some(reason) = &table.closed {
             // The send cannot fail, because `receiver` is still alive.
-            let _ = caller.send(CallAnswer::Down(reason.clone()));
+            let _ = caller.send(Arrival::now(CallAnswer::Down(reason.clone())));
             return receiver;
         }
-        table.pending.insert(seq, PendingCall { name, since: Instant::now(), caller: Some((deadline, caller)) });
+        table
+            .pending
+            .insert(seq, PendingCall { name, since: Instant::now(), made_by, caller: Some((deadline, caller)) });
         if let Some(at) = deadline.instant()
             && table.armed.is_none_or(|armed| at < armed)
         {
@@ -145,22 +189,18 @@ impl PendingCalls {
         drop(caller);
     }
 
-    /// Completes the call `seq`. The answer is discarded if the caller has stopped waiting.
+    /// Removes the call `seq`, whose answer has arrived.
     ///
-    /// Returns the function name and the start time, for the peer's history. Returns `None` if the previous recorded
-    /// call began just before this call, because recording every short call would slow the calls down.
-    pub(crate) fn answer(&self, seq: u64, answer: CallAnswer) -> Option<(Arc<str>, Instant)> {
-        let (pending, is_kept) = {
-            let mut table = self.table.lock();
-            let pending = table.pending.remove(&seq)?;
-            let is_kept = table.kept.is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
-            if is_kept {
-                table.kept = Some(pending.since);
-            }
-            (pending, is_kept)
-        };
-        let call = pending.answer(answer);
-        is_kept.then_some(call)
+    /// Also returns whether the peer's history should have the call. It should not if the previous recorded call began
+    /// just before this call, because recording every short call would slow the calls down.
+    pub(crate) fn remove(&self, seq: u64) -> Option<(PendingCall, bool)> {
+        let mut table = self.table.lock();
+        let pending = table.pending.remove(&seq)?;
+        let is_kept = table.kept.is_none_or(|kept| pending.since.saturating_duration_since(kept) >= BETWEEN_CALLS);
+        if is_kept {
+            table.kept = Some(pending.since);
+        }
+        Some((pending, is_kept))
     }
 
     /// Fails all pending calls, and every later call, with `reason`. Returns the function name and the start time of
@@ -170,7 +210,14 @@ impl PendingCalls {
         table.closed.get_or_insert_with(|| reason.clone());
         let pending = std::mem::take(&mut table.pending);
         drop(table);
-        pending.into_values().map(|pending| pending.answer(CallAnswer::Down(reason.clone()))).collect()
+
+        let mut calls = Vec::new();
+        for mut call in pending.into_values() {
+            // Without a caller, no error is lost: the end of the node is judged by itself.
+            call.answer(CallAnswer::Down(reason.clone()));
+            calls.push((call.name.shown(), call.since));
+        }
+        calls
     }
 
     pub(crate) fn returned_err(&self, function: Arc<str>) {
@@ -204,7 +251,7 @@ impl PendingCalls {
             drop(table);
             for (_, caller) in late {
                 // The send fails if the `Call` future was dropped.
-                let _ = caller.send(CallAnswer::TimedOut);
+                let _ = caller.send(Arrival::now(CallAnswer::TimedOut));
             }
         }
     }

@@ -4,6 +4,7 @@
 //! this module finds the type at run time.
 
 use std::any::type_name;
+use std::cell::Cell;
 use std::hash::{Hash, Hasher};
 use std::{io, mem};
 
@@ -16,6 +17,9 @@ use super::look::Look;
 const RESULT: &str = "core::result::Result<";
 const OPTION: &str = "core::option::Option<";
 
+const NEGATIVE_ANSWERS: &str = "the answers of `call_all`, although a node said `false`, `None` or `Err`; to wait for all \
+    nodes, write `nodes.agree(limit, function, arguments)`; if the list is only data, return it in a tuple";
+
 /// A result that ends the wait.
 pub(crate) struct Success<T> {
     pub(crate) found: T,
@@ -23,8 +27,43 @@ pub(crate) struct Success<T> {
     pub(crate) unclear: Option<String>,
 }
 
-/// The error describes a result that means "not yet".
-pub(crate) fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
+tokio::task_local! {
+    /// The type of the list that `call_all` has last returned in this attempt, if that list has a negative answer.
+    static NEGATIVE_LIST: Cell<Option<&'static str>>;
+}
+
+/// Tells the current attempt, if there is one, that `call_all` returns a list of `R`. Any other list is only data.
+pub(crate) fn record_list<R>(has_negative: bool) {
+    let list = type_name::<Vec<R>>();
+    // This fails outside an attempt.
+    let _ = NEGATIVE_LIST.try_with(|negative| {
+        if has_negative {
+            negative.set(Some(list));
+        } else if negative.get() == Some(list) {
+            negative.set(None);
+        }
+    });
+}
+
+/// Runs one attempt. The error describes a result that means "not yet".
+pub(crate) async fn attempt<L: Look>(look: impl Future<Output = L>) -> Result<Success<L::Found>, String> {
+    let judged = async {
+        let mut success = answer(look.await)?;
+        if NEGATIVE_LIST.with(Cell::get).is_some_and(|list| is_or_wraps(type_name::<L::Found>(), list)) {
+            success.unclear = Some(NEGATIVE_ANSWERS.to_owned());
+        }
+        Ok(success)
+    };
+    NEGATIVE_LIST.scope(Cell::new(None), judged).await
+}
+
+/// Whether the type `name` is `inner`, possibly inside `Ok` or `Some`.
+fn is_or_wraps(name: &str, inner: &str) -> bool {
+    let wrapped = name.strip_prefix(RESULT).or_else(|| name.strip_prefix(OPTION));
+    name.starts_with(inner) || wrapped.is_some_and(|wrapped| is_or_wraps(wrapped, inner))
+}
+
+fn answer<L: Look>(look: L) -> Result<Success<L::Found>, String> {
     let (found, name) = (look.found()?, type_name::<L::Found>());
     let outer = if type_name::<L>().starts_with(OPTION) { "Some" } else { "Ok" };
     let unclear = match inner_bool(&found) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::Mailboxes;
+use peer_node::api::mailbox::{DeliveryProblem, Mailboxes};
 use peer_node::diag::error::Error;
 use peer_node::node;
 
@@ -14,6 +14,8 @@ use crate::control::boot::Start;
 use crate::options::StartOptions;
 use crate::state::handle::Membership;
 use crate::state::loan::Loan;
+use crate::verdicts::incident::Incident;
+use crate::verdicts::lost_error::{LostError, LostKind};
 use crate::verdicts::owner::{PeerEvent, PeerEvents};
 use crate::verdicts::warning::{Policy, Warning};
 
@@ -339,9 +341,14 @@ pub(crate) fn mailboxes() -> Arc<Mailboxes> {
     Arc::clone(&scope().0.mailboxes)
 }
 
-/// Writes a note from this library to the console of the calling thread's scope.
-pub(crate) fn note(text: &str) {
-    scope().event(&node::name(), PeerEvent::Note(text));
+/// Reports to the calling thread's scope that a message of this process has not reached an open mailbox.
+pub(crate) fn undelivered(problem: &DeliveryProblem) {
+    let scope = scope();
+    let text = problem.to_string();
+    scope.event(&node::name(), PeerEvent::Note(&text));
+    if problem.is_loss() && !scope.has_ended() {
+        scope.incidents().add(Incident::Lost(Arc::new(LostError::new(LostKind::Error, &text))));
+    }
 }
 
 /// Chooses which set of barriers handles the calling thread's wait at the barrier `name`. In a node, the parameter

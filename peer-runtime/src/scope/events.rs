@@ -8,6 +8,7 @@ use std::time::Instant;
 
 use peer_base::diag::libraries::language::DROPS;
 use peer_node::api::barrier::{Arrival, BarrierGate, Who};
+use peer_node::api::mailbox::{DeliveryProblem, Message};
 use peer_node::diag::error::{Error, Operation};
 
 use super::barriers::Caller;
@@ -33,11 +34,7 @@ impl PeerEvents for Scope {
             PeerEvent::ConsoleEnd => self.0.transcript.flush_node(name),
             PeerEvent::Note(text) => self.0.transcript.note(name, text),
             PeerEvent::Fault(text) => self.0.transcript.fault(name, text),
-            PeerEvent::Message(message) => {
-                if let Err(why) = peer_node::node::route::deliver(&self.0.mailboxes, message) {
-                    self.0.transcript.note(name, &why.to_string());
-                }
-            }
+            PeerEvent::Lost(lost) => in_node::report_lost(self, lost),
             PeerEvent::Band(band) => self.add_band(band),
             PeerEvent::Caveat(caveat) => self.incidents().add(Incident::Caveat(caveat)),
             PeerEvent::Crashed(report) => {
@@ -67,6 +64,14 @@ impl PeerEvents for Scope {
 impl Owner for Scope {
     fn incidents(&self) -> &Incidents {
         self.incidents()
+    }
+
+    fn deliver(&self, message: Message) -> Result<(), DeliveryProblem> {
+        peer_node::node::route::deliver(&self.0.mailboxes, message)
+    }
+
+    fn has_ended(&self) -> bool {
+        self.has_ended()
     }
 
     fn errors_reach_test(&self) -> bool {

@@ -12,7 +12,7 @@ use peer_report::foreign::client_errors;
 
 use super::current;
 use super::lane::AttemptSeries;
-use crate::options::answer::{Success, answer};
+use crate::options::answer::{Success, attempt};
 use crate::options::look::Look;
 use crate::verdicts::caveat::Doubt;
 
@@ -36,6 +36,9 @@ const UNFINISHED: &str = "it did not finish";
 /// `std::io`. So the closure can be a remote call that returns `bool`. `Ok(None)` ends the wait, with a
 /// [warning](crate::Warning::Answer). So does any other nested `Result`, `Option` or `bool`, because this function cannot
 /// look into it. To receive a `false` or a `None` as the result, return it in a tuple.
+///
+/// The list that [`call_all`](crate::Nodes::call_all) returns also ends the wait. If a node has answered `false`, `None`
+/// or `Err`, that is a warning, too. To wait for all nodes, use [`agree`](crate::PeerSlice::agree).
 ///
 /// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
 /// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.
@@ -73,10 +76,12 @@ where
     L: Look,
     F: Future<Output = L>,
 {
-    poll(limit, look, Location::caller())
+    poll("eventually", limit, look, Location::caller())
 }
 
-async fn poll<L, F>(
+/// `name` is the public function that the test has called.
+pub(super) async fn poll<L, F>(
+    name: &str,
     limit: Duration,
     mut look: impl FnMut() -> F,
     at: &'static Location<'static>,
@@ -91,7 +96,7 @@ where
     let mut unfinished = UNFINISHED.to_owned();
     let give_up = |looks, last: &str, was_quick| {
         current::test().filter(|_| was_quick).inspect(|test| test.lane().stop_polling());
-        Err(expired(limit, looks, last, at))
+        Err(expired(name, limit, looks, last, at))
     };
     loop {
         looks += 1;
@@ -101,14 +106,14 @@ where
             let (ended, failure) = (Instant::now(), failure.map(str::to_owned));
             test.lane().tried(AttemptSeries { call, location: at, first: looks, last: looks, begun, ended, failure });
         };
-        let Some(seen) = io_thread::within(deadline, look()).await else {
+        let Some(seen) = io_thread::within(deadline, attempt(look())).await else {
             record(Some(UNFINISHED));
             return give_up(looks, &unfinished, was_quick && begun.elapsed() < QUICK);
         };
-        let last = match answer(seen) {
+        let last = match seen {
             Ok(Success { found, unclear }) => {
                 if let Some(answer) = unclear {
-                    let doubt = Doubt::UnclearAnswer { wait: format!("`eventually` at {at}"), answer };
+                    let doubt = Doubt::UnclearAnswer { wait: format!("`{name}` at {at}"), answer };
                     current::scope().incidents().raise(doubt);
                 }
                 record(None);
@@ -127,8 +132,8 @@ where
     }
 }
 
-fn expired(limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
+fn expired(name: &str, limit: Duration, looks: u32, last: &str, at: &Location<'_>) -> Error {
     let which = if looks == 1 { "the only attempt".to_owned() } else { format!("the last of {looks} attempts") };
     let what = format!("no success within {}; {which}: {last}", display(limit));
-    Error::new(ErrorKind::Timeout, format!("`eventually` at {at}"), what)
+    Error::new(ErrorKind::Timeout, format!("`{name}` at {at}"), what)
 }

@@ -1,23 +1,21 @@
 //! The nodes of a test, and functions that start and name peers by Common Test's conventions.
 
-use std::future::{Future, poll_fn};
 use std::ops::Deref;
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use peer_base::util::name;
-use peer_base::util::timeouts::CALL;
 use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 
 use super::current;
 use super::handle::Scope;
+use super::peer_slice::PeerSlice;
+use crate::calls::call_all::{CallAll, TryCallAll};
 use crate::control::boot::Start;
 use crate::control::peer::Peer;
 use crate::options::StartOptions;
 
-/// The nodes of a test: booted, linked, and named after the test.
+/// The nodes of a test: booted, linked, and named after the test. Any other peers can be collected into `Nodes`, too.
 ///
 /// ```no_run
 /// use peer::prelude::*;
@@ -46,8 +44,13 @@ impl Nodes {
     /// Calls `function` on all nodes concurrently, and returns the results in node order. Corresponds to OTP's
     /// `erpc:multicall`.
     ///
+    /// It waits for every node: 5 s, unless [`CallAll::timeout`] sets another limit. [`PeerSlice`] calls only some of the
+    /// nodes, and [`agree`](PeerSlice::agree) waits until they all give the same answer.
+    ///
     /// # Errors
-    /// If any call fails, returns the error of the first such node, in node order. See [`Peer::call`].
+    /// If any call fails, returns the [error](Peer::call) that came first. Its text also lists the failures of the other
+    /// nodes. A panic beside another error is a [warning](crate::Warning::Panic), unless it came first and the test asks
+    /// the error [`is_panic`](Error::is_panic). To expect different failures, use [`try_call_all`](Self::try_call_all).
     ///
     /// ```no_run
     /// use peer::prelude::*;
@@ -61,25 +64,23 @@ impl Nodes {
     /// # fn main() {}
     /// ```
     #[doc(alias = "multicall")]
-    pub async fn call_all<F, A, M>(&self, function: F, args: A) -> Result<Vec<F::Output>, Error>
+    pub fn call_all<F, A, M>(&self, function: F, args: A) -> CallAll<F::Output>
     where
-        F: RemoteFn<A, M> + Copy,
-        A: Clone,
+        F: RemoteFn<A, M>,
     {
-        self.try_call_all(function, args).await.into_iter().collect()
+        self.0.call_all(function, args)
     }
 
     /// Calls `function` on all nodes at once, like [`call_all`](Self::call_all). Returns the result or the error of
     /// each node.
-    pub async fn try_call_all<F, A, M>(&self, function: F, args: A) -> Vec<Result<F::Output, Error>>
+    pub fn try_call_all<F, A, M>(&self, function: F, args: A) -> TryCallAll<F::Output>
     where
-        F: RemoteFn<A, M> + Copy,
-        A: Clone,
+        F: RemoteFn<A, M>,
     {
-        self.try_call_all_within(CALL, function, args).await
+        self.0.try_call_all(function, args)
     }
 
-    /// Like [`call_all`](Self::call_all), but with the given timeout instead of 5 s.
+    /// The same as [`call_all`](Self::call_all) with [`.timeout(timeout)`](CallAll::timeout), which new code should use.
     ///
     /// # Errors
     /// The same as `call_all`.
@@ -93,12 +94,11 @@ impl Nodes {
         F: RemoteFn<A, M> + Copy,
         A: Clone,
     {
-        self.try_call_all_within(timeout, function, args).await.into_iter().collect()
+        self.call_all(function, args).timeout(timeout).await
     }
 
-    /// Like [`try_call_all`](Self::try_call_all), but with the given timeout instead of 5 s.
-    ///
-    /// Most tests need only [`call_all`](Self::call_all).
+    /// The same as [`try_call_all`](Self::try_call_all) with [`.timeout(timeout)`](TryCallAll::timeout), which new code
+    /// should use.
     pub async fn try_call_all_within<F, A, M>(
         &self,
         timeout: Duration,
@@ -109,20 +109,19 @@ impl Nodes {
         F: RemoteFn<A, M> + Copy,
         A: Clone,
     {
-        let mut calls: Vec<_> =
-            self.iter().map(|node| (node.call(function, args.clone()).timeout(timeout), None)).collect();
-        poll_fn(|cx| {
-            for (call, result) in &mut calls {
-                if result.is_none()
-                    && let Poll::Ready(ready) = Pin::new(call).poll(cx)
-                {
-                    *result = Some(ready);
-                }
-            }
-            if calls.iter().all(|(_, result)| result.is_some()) { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
-        calls.into_iter().filter_map(|(_, result)| result).collect()
+        self.try_call_all(function, args).timeout(timeout).await
+    }
+}
+
+impl FromIterator<Peer> for Nodes {
+    fn from_iter<I: IntoIterator<Item = Peer>>(peers: I) -> Self {
+        Self(peers.into_iter().collect())
+    }
+}
+
+impl<'a> FromIterator<&'a Peer> for Nodes {
+    fn from_iter<I: IntoIterator<Item = &'a Peer>>(peers: I) -> Self {
+        peers.into_iter().cloned().collect()
     }
 }
 

@@ -3,10 +3,9 @@
 use std::sync::Weak;
 
 use peer_base::util::mutex::Mutex;
-use peer_node::api::mailbox::Message;
-use peer_node::diag::error::Error;
+use peer_node::api::mailbox::{DeliveryProblem, Message};
 
-use crate::calls::send;
+use crate::calls::{connection, lost, send};
 use crate::control::peer::Peer;
 use crate::state::handle::Handle;
 
@@ -24,9 +23,17 @@ pub(super) fn add_peer(peer: &Peer) {
 }
 
 /// Sends `message` to the peer that `home` identifies. `home` is the part of a mailbox address that names the owning
-/// process. Returns `None` if there is no such peer.
-pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), Error>> {
+/// process. Returns `None` if there never was such a peer.
+pub(crate) fn send_to_peer(home: u128, message: &Message) -> Option<Result<(), DeliveryProblem>> {
     let peers: Vec<_> =
         PEERS.lock().iter().filter_map(|peer| Some(Peer::from_handle(peer.upgrade()?).current())).collect();
-    Some(send::post(peers.iter().find(|peer| peer.link.home() == Some(home))?, message))
+    let name = message.to.name();
+    let Some(peer) = peers.iter().find(|peer| peer.link.home() == Some(home)) else {
+        return connection::has_greeted(home).then(|| Err(DeliveryProblem::NodeEnded(name.to_owned())));
+    };
+
+    if let Err(error) = send::post(peer, message) {
+        lost::unsent(peer, &error);
+    }
+    Some(Ok(()))
 }

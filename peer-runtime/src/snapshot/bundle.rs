@@ -22,14 +22,16 @@ impl Snapshot {
             name: name.shown(),
             since: self.at.checked_sub(*time).unwrap_or(self.at),
             took: *time,
+            error: None,
         }));
         all.retain(|activity| activity.since + activity.took >= since);
         sort::by_key(&mut all, |activity| activity.since);
-        let activity = |Done { kind, name, since: begun, took }| Activity {
+        let activity = |Done { kind, name, since: begun, took, error }| Activity {
             kind,
             name: name.to_string(),
             at: begun.saturating_duration_since(since),
             took,
+            error,
         };
         all.into_iter().map(activity).collect()
     }

@@ -1,5 +1,6 @@
 //! Detects that the process of a peer has begun to exit, before the exit status arrives.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use peer_base::util::io_thread;
@@ -27,6 +28,9 @@ const BUSY_CPU: Duration = Duration::from_millis(500);
 const BUSY: Duration = Duration::from_secs(2);
 const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
 
+/// How much CPU time a cast may still use before the end of its test stops the node.
+const UNHEARD_WORK_CPU: Duration = Duration::from_millis(30);
+
 /// Waits until these processes are idle, and until those that then have announced their end are gone.
 ///
 /// A server that dies of an exception or an error closes its connections first, and reports the error afterwards. If the
@@ -47,6 +51,31 @@ pub(crate) async fn come_to_rest(peers: &[&Incarnation]) {
         while !peer.process.has_ended() && (may_end() || is_in_reset()) {
             io_thread::sleep(BETWEEN_LOOKS).await;
         }
+    }
+}
+
+/// Gives the casts and the abandoned calls of these nodes a moment to fail. Otherwise, the error of a cast in the last
+/// line of a test would race with the stop of its node.
+pub(crate) async fn await_unheard_work(peers: &[&Incarnation]) {
+    let deadline = Deadline::after(BUSY);
+    let has_work =
+        |peer: &&&Incarnation| peer.history.has_cast.load(Ordering::Relaxed) || !peer.link.calls.in_flight().is_empty();
+    let working: Vec<_> = peers.iter().filter(has_work).map(|peer| (peer, peer.process.busy())).collect();
+
+    for (peer, mut cpu_before) in working {
+        // One look can miss the work while a thread hands it to another.
+        let mut idle_looks = 0;
+        while idle_looks < 2 && !deadline.left().is_zero() {
+            match peer.process.busy() {
+                None => idle_looks += 1,
+                Some(cpu) if cpu >= *cpu_before.get_or_insert(cpu) + UNHEARD_WORK_CPU => break,
+                Some(_) => {
+                    idle_looks = 0;
+                    io_thread::sleep(BETWEEN_LOOKS_AT_BUSY).await;
+                }
+            }
+        }
+        io_thread::run(io_thread::arrived()).await;
     }
 }
 

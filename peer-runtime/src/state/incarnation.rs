@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Instant;
 
 use peer_base::diag::reason::Reason;
 use peer_node::diag::error::{Error, ErrorKind};
@@ -61,6 +62,7 @@ impl Incarnation {
 
     /// Records that the origin requests the end of the process. A report that it prints from now on announces nothing.
     pub(crate) fn record_end_request(&self) {
+        self.life.end_requested_at.get_or_init(Instant::now);
         // A process that is exiting already does not react to the request.
         if !self.process.is_exiting() {
             self.console.announcements.lock().record_end_request();

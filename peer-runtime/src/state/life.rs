@@ -28,6 +28,8 @@ pub struct Life {
     pub(crate) ending_since: Mutex<Option<Instant>>,
     /// When the process became ready.
     pub(crate) ready_at: OnceLock<Instant>,
+    /// When the test or the end of its scope first tried to end the process.
+    pub(crate) end_requested_at: OnceLock<Instant>,
     /// How the process ended. Set before the state becomes `Down`.
     pub(crate) ending: OnceLock<Ending>,
     /// Set if the process exited without being asked to, or if a requested stop failed.
@@ -58,6 +60,7 @@ impl Life {
                 gone: watch::channel(false).0,
                 ending_since,
                 ready_at: OnceLock::new(),
+                end_requested_at: OnceLock::new(),
                 ending,
                 unexpected,
                 observations,
@@ -150,6 +153,11 @@ impl Life {
     pub async fn wait_gone(&self) -> Reason {
         io_thread::is_set(&mut self.gone.subscribe()).await;
         self.ending.get().map_or(Reason::ConnectionClosed, |ending| ending.reason().clone())
+    }
+
+    /// When the process began to exit on its own, or else when its end was requested.
+    pub(crate) fn end_began_at(&self) -> Option<Instant> {
+        self.unexpected.get().map(|exit| exit.at).or(self.end_requested_at.get().copied())
     }
 
     /// Returns the exit reason if the process had begun to exit on its own by `time`.

@@ -36,11 +36,17 @@ pub(crate) struct Done {
     pub(crate) name: Arc<str>,
     pub(crate) since: Instant,
     pub(crate) took: Duration,
+    /// Why a call has failed.
+    pub(crate) error: Option<String>,
 }
 
 impl History {
     /// Records an activity that began at `since` and ends now.
     pub(crate) fn add(&self, kind: ActivityKind, name: Arc<str>, since: Instant) {
+        self.add_with_error(kind, name, since, None);
+    }
+
+    pub(crate) fn add_with_error(&self, kind: ActivityKind, name: Arc<str>, since: Instant, error: Option<String>) {
         if &*name == QUESTION {
             return;
         }
@@ -57,7 +63,7 @@ impl History {
         // Record an exit with a duration of zero. The origin may learn of the exit only after the test has failed, and
         // the test's timeline omits activities that end after its failure.
         let took = if matches!(kind, ActivityKind::End) { Duration::ZERO } else { since.elapsed() };
-        all.push_back(Done { kind, name, since, took });
+        all.push_back(Done { kind, name, since, took, error });
     }
 
     pub(crate) fn add_stop(&self) {

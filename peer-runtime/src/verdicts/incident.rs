@@ -12,6 +12,7 @@ use peer_report::facts::leak::Leak;
 use serde::{Deserialize, Serialize};
 
 use super::caveat::Caveat;
+use super::lost_error::LostError;
 use super::unexpected_exit::UnexpectedExit;
 use super::verdict::{self, Concern, Context, DecidedBy, End, Facts, Judgement, Printed};
 use super::warning::{Policy, Warning};
@@ -37,6 +38,7 @@ pub enum Incident {
         crashes: Option<Crashes>,
     },
     Leak(Leak),
+    Lost(Arc<LostError>),
     Caveat(Caveat),
 }
 
@@ -136,6 +138,12 @@ impl Incident {
                     follows_teardown: follows.teardown,
                 });
             }
+            Self::Lost(lost) => Some(Facts::Lost {
+                kind: lost.kind,
+                receipt: lost.receipt(),
+                crashes: lost.crashes,
+                follows_broken_barrier: follows.scope_end || follows.broken_wait,
+            }),
             Self::Leak(_) => Some(Facts::Other(Concern::Other(Warning::Leak))),
             Self::Caveat(caveat) => {
                 caveat.standing().map(|doubt| Facts::Other(Concern::Other(Warning::of_doubt(doubt))))
@@ -151,6 +159,7 @@ impl Incident {
             Self::Printed(printed) => Some(&printed.node),
             Self::Child { node, .. } | Self::Leak(Leak { node, .. }) => Some(node),
             Self::Inner { node, .. } => Some(node),
+            Self::Lost(lost) => lost.node.as_deref(),
             Self::Caveat(caveat) => caveat.doubt().crashed_node(),
         }
     }
@@ -239,6 +248,7 @@ impl fmt::Display for Judged {
             Incident::Child { node, name, reason, .. } => write!(f, "`{name}`, a child of `{node}`, was {reason}")?,
             Incident::Inner { node, crash, .. } => write!(f, "among the peers of `{node}`, {}", crash.text)?,
             Incident::Leak(leak) => leak.fmt(f)?,
+            Incident::Lost(lost) => lost.fmt(f)?,
             Incident::Caveat(caveat) => caveat.doubt().fmt(f)?,
         }
         if let Some(dropped @ Dropped::Server(_)) = &self.dropped {

@@ -1,7 +1,7 @@
 //! The list of a scope's incidents.
 //!
-//! The list holds exits, printed crash reports, leaks and caveats. It stores facts and not verdicts, because a later
-//! observation or a call of `allow` can change a verdict. So each query judges the entries again.
+//! The list holds exits, printed crash reports, lost errors, leaks and caveats. It stores facts and not verdicts,
+//! because a later observation or a call of `allow` can change a verdict. So each query judges the entries again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::caveat::{Caveat, Doubt};
 use super::incident::{Follows, Incident, InnerCrash, Judged, PrintedCrash};
+use super::lost_error::LostError;
 use super::teardown::ServerDrop;
 use super::unexpected_exit::UnexpectedExit;
 use super::verdict::{self, Bond, Concern, Context, Facts, Judgement, Sharer};
@@ -131,7 +132,10 @@ impl Incidents {
         if list.entries.len() >= list.limit {
             list.shrink();
         }
-        let follows_wait = matches!(&incident, Incident::Printed(printed) if list.end.take_broken_wait(&printed.node));
+        let follows_wait = match (&incident, incident.node()) {
+            (Incident::Printed(_) | Incident::Lost(_), Some(node)) => list.end.take_broken_wait(node),
+            _ => false,
+        };
         list.entries.push(Entry {
             incident,
             added: Instant::now(),
@@ -309,6 +313,14 @@ impl Incidents {
         self.list.lock().printed().cloned().collect()
     }
 
+    pub fn lost_errors(&self) -> Vec<Arc<LostError>> {
+        let lost = |entry: &Entry| match &entry.incident {
+            Incident::Lost(lost) if entry.in_check.is_none() => Some(Arc::clone(lost)),
+            _ => None,
+        };
+        self.list.lock().entries.iter().filter_map(lost).collect()
+    }
+
     /// Returns a receiver that is notified of each new or changed incident.
     pub fn subscribe(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
@@ -377,7 +389,9 @@ impl List {
             match (&entry.incident, kind) {
                 // A test can excuse each of these separately, so any one of them may decide its verdict.
                 (_, Some(None | Some(Warning::History | Warning::Fault))) => true,
-                (Incident::Printed(_), _) | (_, Some(_)) => number <= KEPT || number + KEPT > counts[&kind],
+                (Incident::Printed(_) | Incident::Lost(_), _) | (_, Some(_)) => {
+                    number <= KEPT || number + KEPT > counts[&kind]
+                }
                 (Incident::Exit(exit), None) => exit.may_explain(now) && !exit.is_result(),
                 (_, None) => false,
             }

@@ -7,11 +7,12 @@ use std::sync::Arc;
 
 use peer_base::diag::reason::Reason;
 use peer_node::api::barrier::BarrierGate;
-use peer_node::api::mailbox::Message;
+use peer_node::api::mailbox::{DeliveryProblem, Message};
 
 use super::caveat::Caveat;
 use super::fault_band::FaultBand;
 use super::incidents::Incidents;
+use super::lost_error::LostError;
 use super::observation::Observations;
 use crate::output::excerpt::Excerpt;
 
@@ -31,8 +32,8 @@ pub enum PeerEvent<'a> {
     Note(&'a str),
     /// A note for the peer's console about a fault that the test has injected.
     Fault(&'a str),
-    /// The peer sent this message. In a node, the event means that the origin sent the message to the node.
-    Message(Message),
+    /// No code of the test has received this error of the peer, which is an incident already.
+    Lost(&'a LostError),
     /// The test has injected a fault that lasts for a period of time, such as a partition.
     Band(&'a FaultBand),
     /// The peer is linked with `PeerDown::Crash`, and exited unexpectedly. The text describes the exit.
@@ -49,6 +50,11 @@ pub enum PeerEvent<'a> {
 
 pub trait Owner: PeerEvents + BarrierGate {
     fn incidents(&self) -> &Incidents;
+
+    /// Delivers a message that a peer has sent.
+    fn deliver(&self, message: Message) -> Result<(), DeliveryProblem>;
+
+    fn has_ended(&self) -> bool;
 
     /// Whether the test's own code will see an error that is returned to the current caller.
     fn errors_reach_test(&self) -> bool;

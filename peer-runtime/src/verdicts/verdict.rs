@@ -11,6 +11,7 @@ use std::sync::Arc;
 use peer_base::diag::reason::Reason;
 
 use super::ending::{Cause, Ending};
+use super::lost_error::{LostKind, Receipt};
 use super::observation::Observation;
 use super::warning::{Policy, Warning};
 use crate::options::Crashes;
@@ -31,6 +32,14 @@ pub(crate) enum Facts<'a> {
         exit: &'a Reason,
         is_late: bool,
         follows_teardown: bool,
+    },
+    /// An error that may not have reached the test. `crashes` is the peer's own option.
+    Lost {
+        kind: LostKind,
+        receipt: Receipt,
+        crashes: Option<Crashes>,
+        /// Whether the end of the scope had failed a wait of this node at a barrier.
+        follows_broken_barrier: bool,
     },
     /// Any other incident, which is a warning.
     Other(Concern),
@@ -212,6 +221,10 @@ pub(crate) fn judge(facts: Facts<'_>, context: Context, policy: Policy) -> Judge
         Facts::Printed(printed) => of_printed(printed, context, printed.crashes.unwrap_or(policy.crashes)),
         Facts::Child { crashes } if crashes.unwrap_or(policy.crashes) == Crashes::Ignore => Judgement::Asked,
         Facts::Child { .. } => Judgement::Warns(Concern::Other(Warning::Child)),
+        Facts::Lost { kind, receipt: Receipt::Lost, crashes, follows_broken_barrier: false } => {
+            of_lost(kind, crashes.unwrap_or(policy.crashes))
+        }
+        Facts::Lost { .. } => Judgement::Asked,
         Facts::Other(concern) => Judgement::Warns(concern),
     };
     let Judgement::Warns(concern) = verdict else { return verdict };
@@ -260,6 +273,14 @@ fn of_printed(printed: Printed, context: Context, crashes: Crashes) -> Judgement
             Judgement::Warns(Concern::AfterBrokenBarrier)
         }
         kind => Judgement::Warns(Concern::Other(kind)),
+    }
+}
+
+fn of_lost(kind: LostKind, crashes: Crashes) -> Judgement {
+    match kind {
+        LostKind::Panic | LostKind::ListedPanic | LostKind::NodeDown if crashes == Crashes::Ignore => Judgement::Asked,
+        LostKind::Panic | LostKind::ListedPanic => Judgement::Warns(Concern::Other(Warning::Panic)),
+        LostKind::Error | LostKind::NodeDown => Judgement::Warns(Concern::Other(Warning::Lost)),
     }
 }
 

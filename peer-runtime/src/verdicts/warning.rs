@@ -63,7 +63,7 @@ pub enum Warning {
     /// This library could not find out whether a peer was already crashing when the test ended it.
     Inspection,
     /// [`eventually`](crate::eventually) or [`Ready::Check`](crate::Ready::Check) accepted an answer that may mean
-    /// "not yet", such as `Ok(None)`.
+    /// "not yet", such as `Ok(None)`, or the answers of [`call_all`](crate::Nodes::call_all) with a `false` among them.
     Answer,
     /// A history proves less than it seems to:
     /// - It has operations that no `check` or `verdict` has seen.
@@ -103,6 +103,17 @@ pub enum Warning {
     /// After a clock was changed, a process or a kind of timer did not follow it. Allowing [`Fault`](Self::Fault) also
     /// allows this kind.
     Clock,
+    /// No code of the test received an error, or a message was lost:
+    /// - A cast could not run, or its function returned an `Err`.
+    /// - A call failed or returned an `Err` after its time-out, or its future was dropped without the result.
+    /// - A call that was passed to `tokio::spawn` failed, and nothing took the error from its `JoinHandle`.
+    /// - A message could not be encoded, exceeded `frame_limit`, was replaced in a full mailbox, or went to a test
+    ///   that was over.
+    /// - A cast or a message went to a node that was booting, or that had gone down by itself.
+    ///
+    /// A node causes no such warning once the test has killed or stopped it. Neither does the call of an operation in a
+    /// history, which records that operation as unknown.
+    Lost,
 }
 
 impl Warning {

@@ -271,8 +271,11 @@ async fn dropped_messages_are_reported() -> peer::Result {
     let call = node.call(crate::console::lines::run_test, ("mailbox::traffic::inner_lost_letters".to_owned(),));
     let (passed, printed) = call.timeout(DEADLINE).await?;
     assert!(passed, "{printed}");
-    assert_eq!(printed.matches("`inbox`").count(), 4, "{printed}");
-    assert_eq!(printed.matches("unknown address").count(), 2, "{printed}");
+    let about_inbox = printed.lines().filter(|line| line.contains("`inbox`"));
+    let (warnings, notes): (Vec<_>, Vec<_>) = about_inbox.partition(|line| line.contains("warning (lost)"));
+    assert_eq!(notes.len(), 4, "{printed}");
+    assert_eq!(warnings.len(), 2, "the messages for the stopped node cause no warning: {printed}");
+    assert_eq!(notes.concat().matches("unknown address").count(), 2, "{printed}");
     node.stop().await?;
     Ok(())
 }

@@ -14,7 +14,7 @@ mod start;
 pub mod valgrind;
 mod waker;
 
-pub use build_id::build_id;
+pub use build_id::{build_id, reads_values};
 pub use descriptors::{SEND_QUIETLY, be_writable_when_sent, watch};
 pub use exit::{at_exit, exit_now};
 pub use search::find;

@@ -12,8 +12,8 @@ use crate::util::setting;
 /// A time-out that never expires, like OTP's `infinity`. Every function of this crate that takes a time-out accepts
 /// this value.
 ///
-/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `call_all`, `try_call_all` and `recv`
-/// have variants that end in `_within`. `eventually` has no default, and always takes a limit. The `timetrap` of the
+/// Calls, barriers and waits for output take their limit with `.timeout(limit)`. `recv` has the variant
+/// `recv_within`. `eventually` and `agree` have no default, and always take a limit. The `timetrap` of the
 /// test applies in addition to all of these.
 ///
 /// ```

@@ -3,9 +3,10 @@
 
 use std::any::{Any, TypeId};
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::sync::Arc;
 
-use peer_node::api::codec::{self, CodecError};
+use peer_node::api::value::{self, ValueError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -56,19 +57,34 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Shareable for T {}
 /// Converts a shared fixture to bytes and back.
 #[derive(Clone, Copy, Debug)]
 pub struct Codec {
-    pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, CodecError>,
-    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, CodecError>,
+    pub(crate) encode: fn(&Fixtures) -> Result<Vec<u8>, ValueError>,
+    pub(crate) decode: fn(&[u8]) -> Result<Option<Value>, ValueError>,
 }
 
 impl Codec {
     pub(super) fn of<T: Shareable>() -> Self {
         Self {
-            encode: |fixtures| fixtures.innermost::<T>().map_or(Ok(Vec::new()), codec::to_readable),
+            encode: |fixtures| fixtures.innermost::<T>().map_or(Ok(Vec::new()), value::encode),
             decode: |bytes| match bytes {
                 [] => Ok(None),
-                bytes => Ok(Some(Arc::new(codec::from_readable::<T>(bytes)?))),
+                bytes => Ok(Some(Arc::new(ManuallyDrop::into_inner(value::decode::<Undropped<T>>(bytes)?.0)))),
             },
         }
+    }
+}
+
+/// A copy of a fixture. The decoder may make several, and their `Drop` could end a server.
+struct Undropped<T>(ManuallyDrop<T>);
+
+impl<T: Serialize> Serialize for Undropped<T> {
+    fn serialize<S: serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+        T::serialize(&self.0, to)
+    }
+}
+
+impl<'de, T: DeserializeOwned> serde::Deserialize<'de> for Undropped<T> {
+    fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        T::deserialize(from).map(|fixture| Self(ManuallyDrop::new(fixture)))
     }
 }
 

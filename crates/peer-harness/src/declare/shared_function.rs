@@ -6,7 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use std::pin::Pin;
 use std::time::Duration;
 
-use peer_node::api::codec;
+use peer_node::api::value;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry::SourceLocation;
 use serde::Serialize;
@@ -62,7 +62,7 @@ impl SharedFunction {
     }
 
     fn decode<T: Transferable>(&self, reply: Result<Vec<u8>, Error>) -> Result<T, Error> {
-        codec::from_readable(&reply?)
+        value::decode(&reply?)
             .map_err(|why| self.error(ErrorKind::Codec, format!("its result cannot be decoded: {why}")))
     }
 }
@@ -98,12 +98,12 @@ impl<E: Debug + From<Error>> SharedError for E {}
 
 /// Encodes an argument. Generated code calls it.
 pub fn encode_argument<T: Serialize>(argument: &T) -> Encoded {
-    codec::to_readable(argument).map_err(|why| format!("an argument cannot be encoded: {why}"))
+    value::encode(argument).map_err(|why| format!("an argument cannot be encoded: {why}"))
 }
 
 /// Decodes an argument. Generated code calls it.
 pub fn decode_argument<T: Transferable>(bytes: &[u8]) -> Result<T, String> {
-    codec::from_readable(bytes).map_err(|why| format!("an argument cannot be decoded: {why}"))
+    value::decode(bytes).map_err(|why| format!("an argument cannot be decoded: {why}"))
 }
 
 /// Converts `T`, the return type of a shared function. As with `Returned`, generated code resolves to the inherent
@@ -139,7 +139,7 @@ pub trait SharedValue<T> {
     where
         T: Transferable,
     {
-        codec::to_readable(&*std::mem::ManuallyDrop::new(value))
+        value::encode(&*std::mem::ManuallyDrop::new(value))
             .map_err(|why| format!("its result cannot be encoded: {why}"))
     }
 

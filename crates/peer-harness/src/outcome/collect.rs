@@ -6,7 +6,7 @@ use peer_base::diag::hang::{Chain, Hang};
 use peer_base::diag::location::Location;
 use peer_base::diag::reason::Reason;
 use peer_base::util::sort;
-use peer_report::cause::evidence::{Call, Evidence, Exit, MissedBarrier, Panic, Relation, Role, Symptom};
+use peer_report::cause::evidence::{Call, Evidence, Exit, LostError, MissedBarrier, Panic, Relation, Role, Symptom};
 use peer_report::cause::node_facts::NodeFacts;
 use peer_report::facts::line::Line;
 use peer_report::facts::place::RunningFunction;
@@ -15,7 +15,9 @@ use peer_report::problem::Problem;
 use peer_report::rank_failure::RankCause;
 use peer_runtime::scope::{Scope, UnlinkedExit};
 use peer_runtime::snapshot::Snapshot;
+use peer_runtime::verdicts::lost_error::{LostKind, Receipt};
 use peer_runtime::verdicts::unexpected_exit::UnexpectedExit;
+use peer_runtime::verdicts::warning::Warning;
 
 use super::node_panics::NodePanic;
 use super::peers::{AT_ONCE, Peers, missed_barrier};
@@ -46,6 +48,7 @@ impl Failure<'_> {
             symptom,
             exits,
             panics,
+            lost_errors: self.lost_errors(text),
             hang,
             calls,
             barrier,
@@ -160,6 +163,33 @@ impl Failure<'_> {
             Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role, replies })
         };
         printed.iter().enumerate().filter_map(panic).collect()
+    }
+
+    fn lost_errors(&self, message: &str) -> Vec<LostError> {
+        let policy = self.scope.incidents().policy();
+        let mut all = Vec::new();
+        for lost in self.scope.and_outer().flat_map(|scope| scope.incidents().lost_errors()) {
+            let is_in_teardown = lost.node.as_ref().is_some_and(|node| self.is_in_teardown(node, lost.at));
+            let is_during_test = (self.scope.since()..=self.at).contains(&lost.at) && !is_in_teardown;
+            let is_in_message =
+                lost.kind == LostKind::ListedPanic && lost.node.as_ref().is_some_and(|node| mentions(message, node));
+            if !is_during_test || is_in_message || lost.receipt() == Receipt::Received {
+                continue;
+            }
+
+            let is_panic = matches!(lost.kind, LostKind::Panic | LostKind::ListedPanic);
+            let warning = if is_panic { Warning::Panic } else { Warning::Lost };
+            all.push(LostError {
+                node: lost.node.as_ref().map(|node| self.peers.id(node)),
+                text: lost.text.clone(),
+                before: self.at - lost.at,
+                is_certain: lost.receipt() == Receipt::Lost,
+                is_panic,
+                is_expected: policy.allows(warning) || lost.kind == LostKind::NodeDown,
+            });
+        }
+        sort::by_key(&mut all, |lost| std::cmp::Reverse(lost.before));
+        all
     }
 
     fn calls(&self, hang: &Hang, text: &str) -> Vec<Call> {

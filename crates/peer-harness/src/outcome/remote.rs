@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use peer_base::diag::hang::Hang;
 use peer_base::util::sort;
-use peer_report::cause::evidence::{Evidence, Exit, Panic};
+use peer_report::cause::evidence::{Evidence, Exit, LostError, Panic};
 use peer_report::facts::description::Description;
 use peer_report::facts::line::Line;
 use peer_report::problem::Problem;
@@ -25,6 +25,7 @@ pub(crate) struct Remote {
     has_waited: bool,
     exits: Vec<Exit>,
     panics: Vec<Panic>,
+    lost_errors: Vec<LostError>,
     hang: Hang,
     nodes: Vec<Description>,
     output: Vec<Line>,
@@ -36,10 +37,23 @@ pub(crate) struct Remote {
 impl From<Attempt> for Remote {
     fn from(attempt: Attempt) -> Self {
         let Attempt { problem, invalid_histories, evidence, nodes, output, comments, directory, took, .. } = attempt;
-        let Evidence { symptom, exits, panics, hang, .. } = evidence.unwrap_or_default();
+        let Evidence { symptom, exits, panics, lost_errors, hang, .. } = evidence.unwrap_or_default();
         let has_waited = symptom.has_waited;
         let nodes = nodes.own;
-        Self { problem, invalid_histories, has_waited, exits, panics, hang, nodes, output, comments, directory, took }
+        Self {
+            problem,
+            invalid_histories,
+            has_waited,
+            exits,
+            panics,
+            lost_errors,
+            hang,
+            nodes,
+            output,
+            comments,
+            directory,
+            took,
+        }
     }
 }
 
@@ -59,6 +73,7 @@ impl Remote {
     pub(crate) fn during(mut self, span: Duration, age: Duration) -> Self {
         let has_exited = |panic: &Panic| self.exits.iter().any(|exit| exit.node == panic.node);
         self.panics.retain(|panic| panic.before <= span || has_exited(panic));
+        self.lost_errors.retain(|lost| lost.before <= span);
         let (earlier, later): (Vec<_>, Vec<_>) = self.output.into_iter().partition(|line| line.at + span < age);
         let is_down = |line: &Line| self.exits.iter().any(|exit| *exit.node.name == line.node && exit.before > span);
         let last_words: Vec<_> = earlier.into_iter().rev().filter(is_down).take(LAST_WORDS).collect();
@@ -85,6 +100,7 @@ impl Remote {
             has_waited,
             exits,
             panics,
+            lost_errors,
             hang,
             nodes,
             output,
@@ -92,7 +108,7 @@ impl Remote {
             directory,
             took,
         } = self;
-        let mut evidence = Evidence { exits, panics, hang, ..Evidence::default() };
+        let mut evidence = Evidence { exits, panics, lost_errors, hang, ..Evidence::default() };
         evidence.symptom.has_waited = has_waited;
         let evidence = problem.as_ref().is_some_and(Problem::may_have_cause).then_some(evidence);
         let mut attempt = Attempt { problem, evidence, output, comments, directory, took, ..Attempt::default() };
@@ -112,6 +128,8 @@ impl Remote {
             sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
             evidence.panics.extend(self.panics);
             sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
+            evidence.lost_errors.extend(self.lost_errors);
+            sort::by_key(&mut evidence.lost_errors, |lost| std::cmp::Reverse(lost.before));
             evidence.hang.extend(self.hang);
         }
         attempt.nodes.shared.extend(self.nodes);

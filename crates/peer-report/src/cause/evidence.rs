@@ -18,6 +18,8 @@ pub struct Evidence {
     pub exits: Vec<Exit>,
     /// The uncaught panics that the failure message does not already show, oldest first.
     pub panics: Vec<Panic>,
+    /// The errors that the test may not have received, oldest first.
+    pub lost_errors: Vec<LostError>,
     pub hang: Hang,
     pub calls: Vec<Call>,
     pub facts: NodeFacts,
@@ -129,6 +131,21 @@ pub enum Role {
     InCleanup,
     /// The process that panicked has since crashed, and the test continued after that crash.
     Past,
+}
+
+/// The error of a cast, of a call whose result was dropped, or of a lost message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostError {
+    /// `None` if the test itself has lost a message.
+    pub node: Option<NodeId>,
+    pub text: String,
+    /// How long before the test's failure the error happened.
+    pub before: Duration,
+    /// If false, a spawned task has got the error, and may have handled it.
+    pub is_certain: bool,
+    pub is_panic: bool,
+    /// Whether the test allows the error, or has learned of its reason in another way.
+    pub is_expected: bool,
 }
 
 /// A remote function that a node runs.

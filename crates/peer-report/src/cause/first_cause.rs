@@ -6,7 +6,7 @@ use peer_base::diag::hang::{Chain, Child, Cycle, End, Missing, Party, Request};
 use peer_base::diag::location::Location;
 use peer_base::diag::node_id::NodeId;
 
-use super::evidence::{Call, Exit, Panic};
+use super::evidence::{Call, Exit, LostError, Panic};
 use super::node_facts::NodeFacts;
 use crate::facts::place::Place;
 
@@ -36,6 +36,7 @@ pub enum Class {
 pub enum Finding {
     Exit(Exit),
     Panic(Panic),
+    LostError(LostError),
     /// The node is suspended by a signal such as SIGSTOP.
     Stopped(NodeId),
     Cycle(Cycle),
@@ -98,6 +99,7 @@ impl Finding {
             | Self::Request(Request { node, .. })
             | Self::Call(Call { node, .. }) => Some(node),
             Self::Cycle(_) | Self::Chain(_) => self.parties().first().map(|party| &party.node),
+            Self::LostError(lost) => lost.node.as_ref(),
             Self::Test(_) => None,
         }
     }
@@ -105,6 +107,7 @@ impl Finding {
     pub fn before(&self) -> Option<Duration> {
         match self {
             Self::Exit(Exit { before, .. }) | Self::Panic(Panic { before, .. }) => Some(*before),
+            Self::LostError(lost) => Some(lost.before),
             _ => None,
         }
     }

@@ -10,6 +10,7 @@
 //! | proof | threads or tasks wait for each other, on one node or on several | always, unless the cycle has a way out |
 //! | proof | a thread or a task spins or blocks its runtime, on a node that an unanswered request leads to | always |
 //! | proof | a node panicked during the test | always, except if the nodes have since answered ten requests, and the failure is neither a time-out nor a lost connection, and does not name that node |
+//! | proof | the test never received an error, or a message was lost | unless the test allows that, or its failure is a panic, a crash or an invalid history; a panic that a spawned task may have handled needs a time-out |
 //! | proof | a thread or a task spins or blocks its runtime, on another node | if the failure names that node, or if the test was not waiting for a request or a call elsewhere. The second case needs a time-out if the failure names other nodes, or if a thread outside a runtime spins |
 //! | path | a node did not arrive at a barrier | after the time-out of that barrier, also inside a call |
 //! | path | a call or a request has no answer | after a time-out |
@@ -42,7 +43,7 @@ use peer_base::diag::hang::{Activity, Chain, Cycle, End, Missing, Party, Request
 use peer_base::diag::node_id::NodeId;
 use peer_base::util::sort;
 
-use super::evidence::{Evidence, Exit, MissedBarrier, Panic, Relation, Role};
+use super::evidence::{Evidence, Exit, LostError, MissedBarrier, Panic, Relation, Role};
 use super::first_cause::{Counted, Finding, FirstCause};
 use super::node_facts::NodeFacts;
 
@@ -103,6 +104,8 @@ pub(crate) fn rank(evidence: &Evidence) -> Diagnosis {
     // After a crash, other findings may be its consequences, so only the crash is listed as a proof.
     let has_crash = proofs.first().is_some_and(|proof| is_end(&proof.finding));
     let mut asides = proofs.split_off(proofs.len().min(if has_crash { 1 } else { LISTED }));
+    // `events` adds a few of the remaining lost errors, of which there may be hundreds.
+    asides.retain(|aside| !matches!(aside.finding, Finding::LostError(_)));
     asides.retain(|aside| !has_crash || aside.finding.before().is_some());
     asides.extend(counted(unrelated).into_iter().take(if proofs.is_empty() { LISTED } else { 0 }));
     let listed = || proofs.iter().chain(&bystanders).chain(&asides);
@@ -196,6 +199,14 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
     };
     let survived = panics.iter().filter(is_cause).filter(|panic| !all.iter().any(|it| is_panic(it, panic)));
     all.extend(survived.cloned().map(Finding::Panic).collect::<Vec<_>>());
+    let lost_errors = evidence.lost_errors.iter().filter(|lost| is_lost_cause(evidence, lost));
+    for lost in lost_errors {
+        // An error may have caused a later panic.
+        let is_later_panic =
+            |it: &Finding| matches!(it, Finding::Panic(panic) if panic.status.is_none() && panic.before < lost.before);
+        let position = all.iter().position(is_later_panic).unwrap_or(all.len());
+        all.insert(position, Finding::LostError(lost.clone()));
+    }
     all.extend(other.into_iter().cloned().map(Finding::Chain));
     if let Some(exit) = unlinked_exit(evidence) {
         // The test might not be using the unlinked peer, so rank its exit after the definite findings on the test's own
@@ -204,6 +215,11 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
         all.insert(at.unwrap_or(all.len()), Finding::Exit(exit.clone()));
     }
     all
+}
+
+fn is_lost_cause(Evidence { symptom, .. }: &Evidence, lost: &LostError) -> bool {
+    let has_other_cause = symptom.is_explained || symptom.is_invalid_history;
+    !has_other_cause && !lost.is_expected && (lost.is_certain || lost.is_panic && symptom.has_waited)
 }
 
 /// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event outside the cycle can
@@ -322,13 +338,14 @@ fn candidates(evidence: &Evidence, shown: &[&Finding]) -> Vec<Finding> {
     all
 }
 
-/// Returns the panics, and the exits of unlinked peers, that are not among the `shown` findings. The newest panic comes
-/// first.
+/// Returns the panics, the lost errors and the exits of unlinked peers that are not among the `shown` findings. The newest
+/// panic comes first.
 fn events<'a>(evidence: &Evidence, shown: impl Iterator<Item = &'a Counted> + Clone) -> Vec<Finding> {
     let is_shown = |finding: &Finding| shown.clone().any(|it| is_equal(&it.finding, finding));
     let panics = evidence.panics.iter().rev().cloned().map(Finding::Panic).filter(|it| !is_shown(it)).take(LISTED);
     let unlinked = evidence.exits.iter().filter(|exit| exit.relation != Relation::Linked).cloned().map(Finding::Exit);
-    panics.chain(unlinked.filter(|exit| !is_shown(exit))).collect()
+    let lost = evidence.lost_errors.iter().rev().cloned().map(Finding::LostError).filter(|it| !is_shown(it));
+    panics.chain(lost.take(LISTED)).chain(unlinked.filter(|exit| !is_shown(exit))).collect()
 }
 
 /// Merges equal findings. The first one is kept, and the nodes of its duplicates are added to it.
@@ -354,6 +371,7 @@ fn is_equal(a: &Finding, b: &Finding) -> bool {
     match (a, b) {
         (Finding::Exit(a), Finding::Exit(b)) => a.what == b.what,
         (Finding::Panic(a), Finding::Panic(b)) => a.location == b.location,
+        (Finding::LostError(a), Finding::LostError(b)) => a.text == b.text,
         (Finding::Stopped(_), Finding::Stopped(_)) => true,
         (Finding::Call(a), Finding::Call(b)) => (&a.function, &a.place) == (&b.function, &b.place),
         (Finding::Absent(.., a), Finding::Absent(.., b)) => {

@@ -14,6 +14,8 @@ pub struct Activity {
     pub name: String,
     pub at: Duration,
     pub took: Duration,
+    /// Why a call has failed.
+    pub error: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -33,7 +35,10 @@ impl fmt::Display for Activity {
         let Self { kind, name, .. } = self;
         match kind {
             ActivityKind::Boot => f.write_str("booted"),
-            ActivityKind::Call => write!(f, "call `{name}`"),
+            ActivityKind::Call => match &self.error {
+                Some(error) => write!(f, "call `{name}`: {error}"),
+                None => write!(f, "call `{name}`"),
+            },
             ActivityKind::Cast => write!(f, "cast `{name}`"),
             ActivityKind::Barrier => write!(f, "barrier `{name}`"),
             ActivityKind::Crash => write!(f, "crashed: {name}"),

@@ -7,7 +7,7 @@ use peer_base::util::timeouts::tenths;
 
 use super::facts::{self, more_nodes};
 use super::waits;
-use crate::cause::evidence::{Call, Panic};
+use crate::cause::evidence::{Call, LostError, Panic};
 use crate::cause::first_cause::{Class, Counted, Finding, FirstCause};
 use crate::cause::node_facts::Kind;
 use crate::foreign::titles::Work;
@@ -161,6 +161,7 @@ fn text(finding: &Finding, with_time: bool) -> String {
     match finding {
         Finding::Exit(exit) => format!("{} {}{when}", exit.node, exit.what),
         Finding::Panic(it) => panic(it, &when),
+        Finding::LostError(lost) => lost_error(lost) + &when,
         Finding::Stopped(node) => format!("{node} is suspended: a signal such as SIGSTOP has stopped it"),
         Finding::Cycle(cycle) => waits::cycle(cycle),
         Finding::Chain(chain) => waits::chain(chain),
@@ -193,6 +194,14 @@ fn panic(Panic { node, location, message, status, raised_at, lacks_backtrace, ..
         Some(library) => format!("{line}\n  raised at {library}"),
         None if *lacks_backtrace => format!("{line}\n  help: set `RUST_BACKTRACE=1` to see the line of your code"),
         None => line,
+    }
+}
+
+fn lost_error(LostError { node, text, is_certain, .. }: &LostError) -> String {
+    match node {
+        Some(node) if *is_certain => format!("{node} had an error that the test never received: {text}"),
+        Some(node) => format!("{node} had an error that went to a spawned task: {text}"),
+        None => format!("a message of the test was lost: {text}"),
     }
 }
 

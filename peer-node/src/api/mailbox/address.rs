@@ -5,7 +5,6 @@ use std::marker::PhantomData;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::codec::Encoding;
 use crate::term::Term;
 
 /// The id of the root scope's mailbox table. It is the same in every process.
@@ -43,29 +42,35 @@ impl Target {
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
-pub struct Recipient(#[doc(hidden)] pub Target);
+pub struct Recipient {
+    #[doc(hidden)]
+    pub target: Target,
+    /// The build id of the mailbox's process, if the recipient is an address.
+    #[doc(hidden)]
+    pub build: Option<u128>,
+}
 
 impl From<&str> for Recipient {
     fn from(name: &str) -> Self {
-        Self(Target::Name(name.to_owned()))
+        Self::from(name.to_owned())
     }
 }
 
 impl From<String> for Recipient {
     fn from(name: String) -> Self {
-        Self(Target::Name(name))
+        Self { target: Target::Name(name), build: None }
     }
 }
 
 impl<T> From<&Address<T>> for Recipient {
     fn from(address: &Address<T>) -> Self {
-        Self(address.target())
+        Self { target: address.target(), build: Some(address.build) }
     }
 }
 
 impl<T> From<Address<T>> for Recipient {
     fn from(address: Address<T>) -> Self {
-        Self(address.target())
+        Self::from(&address)
     }
 }
 
@@ -86,7 +91,7 @@ impl<T> From<Address<T>> for Recipient {
 pub struct Address<T> {
     pub(super) home: u128,
     /// The build id of the process that owns the mailbox.
-    pub(super) build: u128,
+    pub(crate) build: u128,
     pub(super) table: u64,
     pub(super) name: String,
     pub(super) of: PhantomData<fn(T)>,
@@ -96,11 +101,6 @@ impl<T> Address<T> {
     #[doc(hidden)]
     pub fn target(&self) -> Target {
         Target::Address { home: self.home, table: self.table, name: self.name.clone() }
-    }
-
-    /// The encoding to use for a message to this address, if the sender has the build id `own`.
-    pub(crate) fn encoding(&self, own: u128) -> Encoding {
-        if self.build == own { Encoding::Postcard } else { Encoding::MessagePack }
     }
 }
 

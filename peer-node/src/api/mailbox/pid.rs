@@ -46,6 +46,6 @@ impl<T> Address<T> {
 /// Makes a process on an Erlang node the recipient.
 impl From<Pid> for Recipient {
     fn from(pid: Pid) -> Self {
-        Self(Target::Term(Term::Pid(pid)))
+        Self { target: Target::Term(Term::Pid(pid)), build: None }
     }
 }

@@ -53,6 +53,12 @@ impl RemotePanic {
         &self.message
     }
 
+    /// Describes the panic without asking its node for the backtrace.
+    #[doc(hidden)]
+    pub fn without_backtrace(&self) -> String {
+        format!("panicked at {}: {}", self.location, self.message)
+    }
+
     /// The source location of the panic as `file:line:column`, or `unknown place`.
     pub fn location(&self) -> &str {
         &self.location

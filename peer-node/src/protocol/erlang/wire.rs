@@ -232,7 +232,7 @@ pub fn too_large(head: &[u8], length: usize, limit: usize, out: &mut Vec<u8>) ->
         ("reply", 4) => {
             message::header(&ToOrigin::Refused { seq: reader.unsigned()?, refusal: Refusal::TooLarge, text }, out);
         }
-        ("message", 3) => message::header(&ToOrigin::Note { text: &format!("dropped: {text}") }, out),
+        ("message", 3) => message::header(&ToOrigin::Lost { text: &format!("dropped: {text}") }, out),
         // The sender of an I/O request waits for an answer, so replace the request instead of dropping it.
         ("io_request", 4) => {
             message::header(&ToOrigin::IoRequest, out);

@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::api::codec::{self, CodecError, Encoding};
+use crate::api::value::{self, ValueError};
 use crate::diag::failure::Failure;
 use crate::protocol::wire::message::Refusal;
 use crate::term;
@@ -40,9 +41,9 @@ use crate::term;
 /// ```
 pub trait RemoteFn<A, M> {
     /// What a call returns: the function's result, or the `T` of a [`peer::Result<T>`](crate::Result).
-    type Output: DeserializeOwned + 'static;
+    type Output: Serialize + DeserializeOwned + 'static;
     #[doc(hidden)]
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError>;
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), ValueError>;
 }
 
 impl<F, A, M> RemoteFn<A, (Sync, M)> for F
@@ -51,8 +52,8 @@ where
     A: Arguments,
 {
     type Output = <F::Output as RemoteResult<M>>::Output;
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError> {
-        arguments.write(out)
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), ValueError> {
+        value::append(arguments, out)
     }
 }
 
@@ -62,18 +63,13 @@ where
     A: Arguments,
 {
     type Output = <<F::Output as Future>::Output as RemoteResult<M>>::Output;
-    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), CodecError> {
-        arguments.write(out)
+    fn encode(arguments: &A, out: &mut Vec<u8>) -> Result<(), ValueError> {
+        value::append(arguments, out)
     }
 }
 
-/// A tuple of arguments, in the postcard encoding that is used between identical builds.
-pub trait Arguments: Sized {
-    /// Appends the encoded arguments to `out`.
-    fn write(&self, out: &mut Vec<u8>) -> Result<(), CodecError>;
-    /// Decodes the arguments from the start of `bytes`, and advances `bytes` past them.
-    fn read(bytes: &mut &[u8]) -> Result<Self, CodecError>;
-}
+/// A tuple of arguments that can be sent.
+pub trait Arguments: Serialize + DeserializeOwned {}
 
 /// A function that takes the arguments `A`.
 pub trait ReadArguments<A> {
@@ -138,18 +134,7 @@ macro_rules! functions {
                 self($($argument),*)
             }
         }
-        impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments for ($($argument,)*) {
-            #[allow(non_snake_case, unused_variables, reason = "one name for type and value; there may be none")]
-            fn write(&self, out: &mut Vec<u8>) -> Result<(), CodecError> {
-                let ($($argument,)*) = self;
-                $(codec::to_postcard($argument, out)?;)*
-                Ok(())
-            }
-            #[allow(unused_variables, reason = "there may be no arguments")]
-            fn read(bytes: &mut &[u8]) -> Result<Self, CodecError> {
-                Ok(($(codec::take::<$argument>(bytes)?,)*))
-            }
-        }
+        impl<$($argument: Serialize + DeserializeOwned + 'static),*> Arguments for ($($argument,)*) {}
     };
 }
 
@@ -180,7 +165,7 @@ pub(crate) type AsyncCallResult = Result<Pin<Box<dyn Future<Output = CallResult>
 pub fn answer<F, A, M>(function: F, request: EncodedCall<'_>) -> CallResult
 where
     F: ReadArguments<A, Output: RemoteResult<M>>,
-    A: Arguments + DeserializeOwned,
+    A: Arguments,
 {
     let arguments = decode(&request)?;
     encode(request.encoding, request.out, function.run(arguments))
@@ -190,7 +175,7 @@ where
 pub fn answer_async<F, A, M>(function: F, request: EncodedCall<'_>) -> AsyncCallResult
 where
     F: ReadArguments<A, Output: Future<Output: RemoteResult<M>> + Send + 'static> + Send + 'static,
-    A: Arguments + DeserializeOwned + Send + 'static,
+    A: Arguments + Send + 'static,
 {
     let arguments: A = decode(&request)?;
     let EncodedCall { encoding, out, .. } = request;
@@ -199,12 +184,12 @@ where
     Ok(Box::pin(async move { encode(encoding, out, function.run(arguments).await) }))
 }
 
-fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String)> {
-    let mut bytes = request.arguments;
+fn decode<A: Arguments>(request: &EncodedCall<'_>) -> Result<A, (Refusal, String)> {
+    let bytes = request.arguments;
     let arguments = match request.encoding {
-        Encoding::Postcard => A::read(&mut bytes).and_then(|arguments| codec::whole(arguments, bytes)),
         Encoding::MessagePack => codec::from_message_pack(bytes),
         Encoding::Term => codec::from_term(bytes),
+        _ => value::decode(bytes).map_err(CodecError::Value),
     };
     arguments.map_err(|problem| (Refusal::BadArg, problem.to_string()))
 }
@@ -212,9 +197,9 @@ fn decode<A: Arguments + DeserializeOwned>(request: &EncodedCall<'_>) -> Result<
 fn encode<R: RemoteResult<M>, M>(encoding: Encoding, mut out: Vec<u8>, result: R) -> CallResult {
     let result = result.sent().map_err(|failure| (Refusal::Returned, format!("it returned an error: {failure:?}")))?;
     let encoded = match encoding {
-        Encoding::Postcard => codec::to_postcard(&result, &mut out),
         Encoding::MessagePack => codec::to_message_pack(&result, &mut out),
         Encoding::Term => term::append_owned(&result, &mut out).map_err(CodecError::Term),
+        _ => value::append(&result, &mut out).map_err(CodecError::Value),
     };
     match encoded {
         Ok(()) => Ok(out),

@@ -63,17 +63,17 @@ pub enum Connect {
 /// The function that a call or a cast names.
 #[derive(Clone, Debug, Serialize, Deserialize, PartialEq, Eq)]
 pub enum Function<'a> {
-    /// Identifies the function by its type name. Used between identical builds, with a postcard payload.
+    /// Identifies the function by its type name. Used between identical builds.
     Typed(&'a str),
-    /// Identifies the function by module and name, with a MessagePack payload. `signature` is the signature that the
-    /// caller expects.
+    /// Identifies the function by module and name. `signature` is the signature that the caller expects.
     Named { module: &'a str, name: &'a str, signature: &'a str },
 }
 
 impl Function<'_> {
+    /// The encoding of the payload of a `Call` or a `Cast`.
     pub(crate) fn encoding(&self) -> Encoding {
         match self {
-            Self::Typed(_) => Encoding::Postcard,
+            Self::Typed(_) => Encoding::TypedValue,
             Self::Named { .. } => Encoding::MessagePack,
         }
     }
@@ -140,6 +140,12 @@ pub enum ToPeer<'a> {
     /// The origin's answer to a [`ToOrigin::IoRequest`], a request in Erlang's I/O protocol. The payload is two terms
     /// that identify the request, followed by the reply.
     IoReply,
+    /// Like `Call`, for a function by name whose arguments and result have the encoding [`Encoding::Value`].
+    Apply {
+        seq: u64,
+        #[serde(borrow)]
+        function: Function<'a>,
+    },
 }
 
 /// Why a call has no result.
@@ -183,6 +189,8 @@ pub enum ToOrigin<'a> {
     /// A request in Erlang's I/O protocol, such as a request to print text. The payload is two terms that identify the
     /// request, followed by the request itself.
     IoRequest,
+    /// An error that no caller receives: a cast has failed, or a message is lost.
+    Lost { text: &'a str },
 }
 
 /// The error for a frame that does not contain a valid message.

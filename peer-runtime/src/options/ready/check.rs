@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use peer_base::util::{io_thread, threads};
 
-use crate::options::answer::answer;
+use crate::options::answer::attempt;
 use crate::options::look::Look;
 
 /// The future of one call to the closure. If the closure reports "not ready", the error holds its result as text.
@@ -49,7 +49,7 @@ impl Check {
         let check = Arc::new(check);
         let call = move |ip| -> CheckFn {
             let check = Arc::clone(&check);
-            Box::pin(async move { Ok(answer(check(ip).await)?.unclear) })
+            Box::pin(async move { Ok(attempt(check(ip)).await?.unclear) })
         };
         let closure = Arc::new(AssertUnwindSafe(Closure(Some(Box::new(call)))));
         Self { closure, written_at: Location::caller(), ip: Ipv4Addr::LOCALHOST.into(), needs_ip }

@@ -1,4 +1,5 @@
-//! Tells the origin of this node which of the node's own peers have crashed unnoticed.
+//! Tells the origin of this node which of the node's own peers have crashed unnoticed, and which of their errors
+//! were lost.
 //!
 //! A node may be killed at any moment, so it sends the list after each change, and not only at its exit.
 
@@ -10,7 +11,9 @@ use super::settle;
 use crate::scope::current;
 use crate::scope::handle::Scope;
 use crate::verdicts::incident::InnerCrash;
+use crate::verdicts::lost_error::LostError;
 use crate::verdicts::verdict::Judgement;
+use crate::verdicts::warning::Warning;
 
 /// How many crashes are reported. One is enough for the verdict.
 const REPORTED: usize = 3;
@@ -27,6 +30,14 @@ pub(crate) fn report(scope: &Scope) {
     let earlier = std::mem::replace(&mut *sent, crashes.collect());
     if earlier != *sent {
         node::tell_origin(InnerCrash::MAILBOX, codec::encoded(&*sent));
+    }
+}
+
+/// Passes on a lost error, if `scope` is the root scope of a node.
+pub(crate) fn report_lost(scope: &Scope, lost: &LostError) {
+    if !scope.is_test() && !scope.incidents().policy().allows(Warning::Lost) {
+        let peer = lost.node.as_deref().unwrap_or_default();
+        node::report_lost(&format!("in its peer `{peer}`, {}", lost.text));
     }
 }
 

@@ -153,6 +153,7 @@ impl Scope {
         let stopping = || scopes.iter().flat_map(|scope| scope.0.peers.stopping(with_survivors));
         let running: Vec<_> = stopping().collect();
         let peers: Vec<&Incarnation> = running.iter().map(Arc::as_ref).collect();
+        unless_too_late(too_late, condition::await_unheard_work(&peers)).await;
         unless_too_late(too_late, condition::come_to_rest(&peers)).await;
         // From now on, the stop may explain what the peers print.
         stopping().for_each(|peer| peer.record_end_request());

@@ -66,7 +66,7 @@ impl ScopeEnd {
         wait.open = if self.handover.is_none() { wait.open + 1 } else { 0 };
     }
 
-    /// Records a printed report of `node`. Returns whether it is the first event after a broken wait.
+    /// Records a printed report or a lost error of `node`. Returns whether it is the first event after a broken wait.
     pub(super) fn take_broken_wait(&mut self, node: &str) -> bool {
         self.broken_waits.get_mut(node).filter(|wait| wait.open > 0).map(|wait| wait.open -= 1).is_some()
     }

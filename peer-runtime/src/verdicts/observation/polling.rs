@@ -17,6 +17,10 @@ impl Drop for Polling {
 }
 
 impl Poller {
+    pub(crate) fn current() -> Self {
+        POLLER.get()
+    }
+
     /// Runs `future`, and records `self` as the thread's current poller during each poll.
     pub async fn runs<F: Future>(self, future: F) -> F::Output {
         let mut future = pin!(future);

@@ -281,3 +281,20 @@ fn a_sanitizer_warns_even_if_the_test_expects_the_death() {
     assert_eq!(fatal(Warning::Panic), Judgement::Asked);
     assert_eq!(fatal(Warning::Sanitizer), Judgement::Warns(Concern::Other(Warning::Sanitizer)));
 }
+
+#[test]
+fn an_error_warns_only_if_it_is_certainly_lost() {
+    let warning = |kind, receipt, crashes| {
+        let facts = Facts::Lost { kind, receipt, crashes, follows_broken_barrier: false };
+        match judge(facts, Context::Test, Policy::default()) {
+            Judgement::Warns(concern) => Some(concern.kind()),
+            Judgement::Asked => None,
+            Judgement::Fails(_) => panic!("only strict mode fails"),
+        }
+    };
+
+    assert_eq!(warning(LostKind::Error, Receipt::Unknown, None), None);
+    assert_eq!(warning(LostKind::Error, Receipt::Lost, Some(Crashes::Ignore)), Some(Warning::Lost));
+    assert_eq!(warning(LostKind::NodeDown, Receipt::Lost, Some(Crashes::Ignore)), None);
+    assert_eq!(warning(LostKind::ListedPanic, Receipt::Lost, None), Some(Warning::Panic));
+}

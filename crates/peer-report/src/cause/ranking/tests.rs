@@ -228,3 +228,30 @@ fn threads_at_one_lock_are_listed_once_as_its_holders() {
     assert_eq!(lists([10, 30]), 1);
     assert_eq!(lists([10, 50]), 2, "a list with a new thread stays");
 }
+
+#[test]
+fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
+    let lost = LostError {
+        node: Some(NodeId::named("a")),
+        text: "the port is taken".to_owned(),
+        before: Duration::from_secs(5),
+        is_certain: true,
+        is_panic: false,
+        is_expected: false,
+    };
+    let leads = |lost: &LostError, panics: &[Panic]| {
+        let evidence =
+            Evidence { lost_errors: vec![lost.clone()], panics: panics.to_vec(), ..time_out(Hang::default()) };
+        let Diagnosis { cause, asides, .. } = rank(&evidence);
+        let proofs = cause.unwrap_or_default().proofs;
+        let is_it = |it: &Counted| it.finding == Finding::LostError(lost.clone());
+        assert_eq!(proofs.iter().chain(&asides).filter(|it| is_it(it)).count(), 1);
+        proofs.first().is_some_and(is_it)
+    };
+
+    assert!(leads(&lost, &[panic("b", 1, 4, Role::Original)]));
+    assert!(!leads(&lost, &[panic("b", 1, 6, Role::Original)]));
+    assert!(!leads(&LostError { is_expected: true, ..lost.clone() }, &[]));
+    assert!(!leads(&LostError { is_certain: false, ..lost.clone() }, &[]));
+    assert!(leads(&LostError { is_certain: false, is_panic: true, ..lost }, &[]));
+}

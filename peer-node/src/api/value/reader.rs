@@ -1,0 +1,329 @@
+//! Presents the tokens of an encoded value to a `Deserialize`.
+
+use std::any::type_name;
+
+use peer_base::os::byte_vec;
+use serde::de::{Deserializer, Visitor};
+
+use super::error::{Result, ValueError};
+use super::token::{Input, MAX_DEPTH, Token, damaged, too_deep};
+
+mod parts;
+mod scalars;
+
+use parts::{Layout, Names, Parts, Variant};
+
+/// serde_json's `RawValue` writes a struct of this name, and asks for a newtype struct to read it.
+const RAW_JSON: &str = "$serde_json::private::RawValue";
+
+/// How the reader presents a value to its type.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Presentation {
+    /// As serde_json does: keys are strings, bytes are sequences, and integers have 64 bits, unless the type asks for
+    /// something else. What JSON would lose, such as `Some(None)`, is kept.
+    Json,
+    /// Like `Json`, but `Some(None)` and `Some(())` are `None`.
+    JsonWithoutSome,
+    /// As the value was written.
+    Exact,
+    /// Like `Exact`, but fields and variants are matched by their positions, as in postcard. This suits a type that
+    /// reads other names than it writes.
+    ByPosition,
+}
+
+/// The reasons why another presentation could give another value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Doubts {
+    /// The type has left it to the reader which kind of value comes next.
+    pub(super) has_untyped_read: bool,
+    /// The type did not know the name of a field or a variant.
+    pub(super) has_unknown_name: bool,
+    /// The names suggest that a position means another field or variant to the reading type than to the writing one.
+    pub(super) may_be_shifted: bool,
+}
+
+impl Doubts {
+    pub(super) const NONE: Self = Self { has_untyped_read: false, has_unknown_name: false, may_be_shifted: false };
+}
+
+pub(super) struct Reader<'de> {
+    input: Input<'de>,
+    /// A token that comes before the input.
+    pending: Option<Token<'de>>,
+    presentation: Presentation,
+    depth: usize,
+    /// Whether the next value is the key of a map, which JSON has as a string.
+    is_json_key: bool,
+    doubts: Doubts,
+    /// The visitors of the options that get `None` for `Some(None)`. See [`retry`](Self::retry).
+    flat_options: Vec<&'static str>,
+    /// The visitor of the first option that has refused `Some(None)`.
+    refusing_option: Option<&'static str>,
+}
+
+impl<'de> Reader<'de> {
+    pub(super) fn new(bytes: &'de [u8], presentation: Presentation) -> Self {
+        Self {
+            input: Input(bytes),
+            pending: None,
+            presentation,
+            depth: 0,
+            is_json_key: false,
+            doubts: Doubts::NONE,
+            flat_options: Vec::new(),
+            refusing_option: None,
+        }
+    }
+
+    pub(super) fn finish(self) -> Result<Doubts> {
+        if self.input.0.is_empty() { Ok(self.doubts) } else { Err(damaged()) }
+    }
+
+    /// Returns the reader for another attempt, if an option has refused `Some(None)`.
+    ///
+    /// A field that tells JSON's `null` from a missing field often writes an `Option<Option<T>>`, but reads an
+    /// `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that type of option, and to no other.
+    pub(super) fn retry(self, bytes: &'de [u8]) -> Option<Self> {
+        let mut flat_options = self.flat_options;
+        flat_options.push(self.refusing_option?);
+        Some(Self { flat_options, ..Self::new(bytes, self.presentation) })
+    }
+
+    fn is_json(&self) -> bool {
+        matches!(self.presentation, Presentation::Json | Presentation::JsonWithoutSome)
+    }
+
+    fn is_by_position(&self) -> bool {
+        matches!(self.presentation, Presentation::ByPosition)
+    }
+
+    fn next_with_some(&mut self) -> Result<Token<'de>> {
+        let Some(token) = self.pending else { return self.input.token() };
+        self.pending = None;
+        Ok(token)
+    }
+
+    /// Reads the next token, without the `Some`s that this presentation leaves out.
+    fn next(&mut self) -> Result<Token<'de>> {
+        let mut token = self.next_with_some();
+        if matches!(token, Ok(Token::Some)) && self.hides_some() {
+            while matches!(token, Ok(Token::Some)) {
+                token = self.input.token();
+            }
+        }
+        token
+    }
+
+    fn hides_some(&self) -> bool {
+        match self.presentation {
+            Presentation::Json | Presentation::Exact => !self.input.is_null(),
+            Presentation::JsonWithoutSome => true,
+            Presentation::ByPosition => false,
+        }
+    }
+
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        if self.depth >= MAX_DEPTH {
+            return Err(too_deep());
+        }
+        self.depth += 1;
+        let result = read(self);
+        self.depth -= 1;
+        result
+    }
+
+    /// Passes the value that begins with `token` to the visitor.
+    fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
+        let (layout, count) = match token {
+            Token::Some => return self.nested(|reader| visitor.visit_some(reader)),
+            Token::Seq(count) => (Layout::Items, count),
+            Token::ByteList(bytes) => (Layout::Bytes(bytes), bytes.len()),
+            Token::Bytes(bytes) if self.is_json() => (Layout::Bytes(bytes), bytes.len()),
+            Token::Map(count) => (Layout::Entries, count),
+            Token::Struct { count, .. } => (Layout::Fields, count),
+            Token::Variant { name, has_value: true, .. } => (Layout::Variant(name), 1),
+            _ if self.is_json() => return scalars::visit_as_json(token, visitor),
+            _ => return scalars::visit(token, visitor),
+        };
+        Parts::new(self, layout, count).visit(visitor)
+    }
+
+    fn visit_sequence<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
+        match token {
+            Token::Bytes(bytes) | Token::ByteList(bytes) if byte_vec::is_visitor::<V>() => {
+                byte_vec::visit::<V, _>(bytes)
+            }
+            Token::Bytes(bytes) => self.visit(Token::ByteList(bytes), visitor),
+            Token::Struct { count, has_skips: false } if self.is_by_position() => {
+                Parts::new(self, Layout::FieldValues(&[]), count).visit(visitor)
+            }
+            _ => self.visit(token, visitor),
+        }
+    }
+}
+
+/// Defines the methods for the scalars that JSON parses from a string if they are the key of a map.
+macro_rules! read_scalars {
+    ($($method:ident => $visit:ident,)*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+            match self.next() {
+                Ok(Token::Str(text)) if self.is_json_key => match text.parse() {
+                    Ok(key) => visitor.$visit(key),
+                    Err(_) => visitor.visit_borrowed_str(text),
+                },
+                Ok(token) => self.visit(token, visitor),
+                Err(error) => Err(error),
+            }
+        }
+    )*};
+}
+
+impl<'de> Deserializer<'de> for &mut Reader<'de> {
+    type Error = ValueError;
+
+    read_scalars! {
+        deserialize_bool => visit_bool,
+        deserialize_u8 => visit_u8,
+        deserialize_u16 => visit_u16,
+        deserialize_u32 => visit_u32,
+        deserialize_u64 => visit_u64,
+        deserialize_u128 => visit_u128,
+        deserialize_i8 => visit_i8,
+        deserialize_i16 => visit_i16,
+        deserialize_i32 => visit_i32,
+        deserialize_i64 => visit_i64,
+        deserialize_i128 => visit_i128,
+        deserialize_f32 => visit_f32,
+        deserialize_f64 => visit_f64,
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.doubts.has_untyped_read = true;
+        if self.is_json() {
+            return self.deserialize_str(visitor);
+        }
+        let token = self.next_with_some()?;
+        self.visit(token, visitor)
+    }
+
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.doubts.has_unknown_name = true;
+        self.deserialize_unit(visitor)
+    }
+
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let token = self.next()?;
+        if self.is_json_key
+            && let Some(text) = scalars::key_text(token)
+        {
+            return visitor.visit_string(text);
+        }
+        self.visit(token, visitor)
+    }
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_char<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        // Each field of each struct comes here, so its name takes a short way.
+        if let Some(Token::Str(name)) = self.pending {
+            self.pending = None;
+            return visitor.visit_borrowed_str(name);
+        }
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.next()? {
+            Token::Bytes(bytes) => visitor.visit_borrowed_bytes(bytes),
+            Token::ByteList(bytes) if !self.is_json() => visitor.visit_borrowed_bytes(bytes),
+            Token::Str(text) => visitor.visit_borrowed_bytes(text.as_bytes()),
+            token => self.visit(token, visitor),
+        }
+    }
+
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.deserialize_bytes(visitor)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let mut is_null_in_some = false;
+        match self.next_with_some()? {
+            Token::None | Token::Unit => return visitor.visit_none(),
+            Token::Some => is_null_in_some = self.input.is_null(),
+            // The value was written without an option.
+            token => {
+                self.doubts.may_be_shifted |= self.is_by_position();
+                self.pending = Some(token);
+            }
+        }
+
+        if is_null_in_some
+            && (self.presentation == Presentation::JsonWithoutSome || self.flat_options.contains(&type_name::<V>()))
+        {
+            while self.input.token()? == Token::Some {}
+            return visitor.visit_none();
+        }
+
+        let result = self.nested(|reader| visitor.visit_some(reader));
+        if is_null_in_some && result.is_err() {
+            self.refusing_option.get_or_insert(type_name::<V>());
+        }
+        result
+    }
+
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let token = self.next()?;
+        self.visit(token, visitor)
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
+        self.deserialize_unit(visitor)
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &str, visitor: V) -> Result<V::Value> {
+        if name == RAW_JSON { self.deserialize_map(visitor) } else { visitor.visit_newtype_struct(self) }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let token = self.next()?;
+        self.visit_sequence(token, visitor)
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &str, _: usize, visitor: V) -> Result<V::Value> {
+        self.deserialize_seq(visitor)
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let token = self.next()?;
+        self.visit(token, visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, fields: Names, visitor: V) -> Result<V::Value> {
+        match self.next()? {
+            Token::Struct { count, has_skips } if self.is_by_position() => {
+                self.doubts.may_be_shifted |= count != fields.len();
+                let layout = if has_skips { Layout::RenamedFields(fields) } else { Layout::FieldValues(fields) };
+                Parts::new(self, layout, count).visit(visitor)
+            }
+            token => self.visit(token, visitor),
+        }
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(self, _: &str, variants: Names, visitor: V) -> Result<V::Value> {
+        let token = self.next()?;
+        match Variant::begin(self, token, variants)? {
+            Some(variant) => visitor.visit_enum(variant),
+            None => self.visit(token, visitor),
+        }
+    }
+}

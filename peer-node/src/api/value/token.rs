@@ -1,0 +1,211 @@
+//! The bytes of an encoded value. Different builds exchange them, so their meaning never changes.
+//!
+//! A token is one byte from [`tag`], followed by these parts:
+//!
+//! | token | parts |
+//! |---|---|
+//! | an integer, a `char` | a *number*: LEB128, after zigzag encoding if the type is signed |
+//! | a float | its bytes, little-endian |
+//! | a string, bytes, a list of bytes | the length as a number, and the bytes |
+//! | `Some` | a value |
+//! | a sequence, a tuple | a *count* of four bytes, little-endian, and that many values |
+//! | a map | a count, and that many pairs of values |
+//! | a struct | a count, and for each field a *name*, which is a string without a tag, and a value or `SKIPPED` |
+//! | a variant | its index as a number, its name, and a value unless it is a unit variant |
+//!
+//! A newtype struct is written as its content, and a unit struct as `()`.
+
+use super::error::{Result, ValueError};
+
+/// How many sequences, maps, structs, variants and `Some`s may enclose a value. The limit keeps an unoptimized build
+/// within the 2 MiB of a thread's stack.
+pub const MAX_DEPTH: usize = 512;
+
+pub(super) fn too_deep() -> ValueError {
+    ValueError::new(format_args!("the value is nested more than {MAX_DEPTH} levels deep"))
+}
+
+pub(super) mod tag {
+    pub(crate) const UNIT: u8 = 0;
+    pub(crate) const NONE: u8 = 1;
+    pub(crate) const SOME: u8 = 2;
+    pub(crate) const FALSE: u8 = 3;
+    pub(crate) const TRUE: u8 = 4;
+    pub(crate) const U8: u8 = 5;
+    pub(crate) const U16: u8 = 6;
+    pub(crate) const U32: u8 = 7;
+    pub(crate) const U64: u8 = 8;
+    pub(crate) const U128: u8 = 9;
+    pub(crate) const I8: u8 = 10;
+    pub(crate) const I16: u8 = 11;
+    pub(crate) const I32: u8 = 12;
+    pub(crate) const I64: u8 = 13;
+    pub(crate) const I128: u8 = 14;
+    pub(crate) const F32: u8 = 15;
+    pub(crate) const F64: u8 = 16;
+    pub(crate) const CHAR: u8 = 17;
+    pub(crate) const STR: u8 = 18;
+    pub(crate) const BYTES: u8 = 19;
+    pub(crate) const BYTE_LIST: u8 = 20;
+    pub(crate) const SEQ: u8 = 21;
+    pub(crate) const MAP: u8 = 22;
+    pub(crate) const STRUCT: u8 = 23;
+    pub(crate) const STRUCT_WITH_SKIPS: u8 = 24;
+    pub(crate) const SKIPPED: u8 = 25;
+    pub(crate) const UNIT_VARIANT: u8 = 26;
+    pub(crate) const VARIANT: u8 = 27;
+}
+
+/// A whole scalar, or the beginning of a value that contains others.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Token<'de> {
+    Unit,
+    None,
+    Some,
+    Bool(bool),
+    /// The tag tells the width of the type.
+    Unsigned {
+        value: u128,
+        tag: u8,
+    },
+    Signed {
+        value: i128,
+        tag: u8,
+    },
+    F32(f32),
+    F64(f64),
+    Char(char),
+    Str(&'de str),
+    /// What a type has passed to `serialize_bytes`.
+    Bytes(&'de [u8]),
+    /// A `Vec<u8>` or a `[u8]`, which serde treats as a sequence.
+    ByteList(&'de [u8]),
+    Seq(usize),
+    Map(usize),
+    /// The count includes the fields that `skip_serializing_if` has left out.
+    Struct {
+        count: usize,
+        has_skips: bool,
+    },
+    Variant {
+        index: u32,
+        name: &'de str,
+        has_value: bool,
+    },
+}
+
+/// The bytes that are still to be read.
+#[derive(Clone, Copy)]
+pub(super) struct Input<'de>(pub(super) &'de [u8]);
+
+impl<'de> Input<'de> {
+    pub(super) fn token(&mut self) -> Result<Token<'de>> {
+        let &[tag, ref rest @ ..] = self.0 else { return Err(damaged()) };
+        self.0 = rest;
+
+        Ok(match tag {
+            tag::UNIT => Token::Unit,
+            tag::NONE => Token::None,
+            tag::SOME => Token::Some,
+            tag::FALSE => Token::Bool(false),
+            tag::TRUE => Token::Bool(true),
+            tag::U8..=tag::U128 => Token::Unsigned { value: self.number()?, tag },
+            tag::I8..=tag::I128 => Token::Signed { value: from_zigzag(self.number()?), tag },
+            tag::F32 => Token::F32(f32::from_le_bytes(self.array()?)),
+            tag::F64 => Token::F64(f64::from_le_bytes(self.array()?)),
+            tag::CHAR => Token::Char(char::from_u32(narrow(self.number()?)?).ok_or_else(damaged)?),
+            tag::STR => Token::Str(self.text()?),
+            tag::BYTES => Token::Bytes(self.bytes()?),
+            tag::BYTE_LIST => Token::ByteList(self.bytes()?),
+            tag::SEQ => Token::Seq(self.count()?),
+            tag::MAP => Token::Map(self.count()?),
+            tag::STRUCT => Token::Struct { count: self.count()?, has_skips: false },
+            tag::STRUCT_WITH_SKIPS => Token::Struct { count: self.count()?, has_skips: true },
+            tag::UNIT_VARIANT | tag::VARIANT => {
+                let index = narrow(self.number()?)?;
+                Token::Variant { index, name: self.text()?, has_value: tag == tag::VARIANT }
+            }
+            _ => return Err(damaged()),
+        })
+    }
+
+    /// Reads the name of a field. Returns `None` for a skipped field, which has no value.
+    pub(super) fn field(&mut self) -> Result<Option<&'de str>> {
+        let name = self.text()?;
+        if let [tag::SKIPPED, rest @ ..] = self.0 {
+            self.0 = rest;
+            return Ok(None);
+        }
+        Ok(Some(name))
+    }
+
+    /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number of `Some`s.
+    pub(super) fn is_null(&self) -> bool {
+        let mut rest = self.0;
+        while let [tag::SOME, inner @ ..] = rest {
+            rest = inner;
+        }
+        matches!(rest, [tag::NONE | tag::UNIT, ..])
+    }
+
+    fn number(&mut self) -> Result<u128> {
+        let mut number = 0;
+        let mut shift = 0;
+        while shift < u128::BITS
+            && let &[byte, ref rest @ ..] = self.0
+        {
+            self.0 = rest;
+            number |= u128::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok(number);
+            }
+            shift += 7;
+        }
+        Err(damaged())
+    }
+
+    /// Each item takes at least one byte, so a damaged count cannot cause a large allocation.
+    fn count(&mut self) -> Result<usize> {
+        let count = u32::from_le_bytes(self.array()?) as usize;
+        if count <= self.0.len() { Ok(count) } else { Err(damaged()) }
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let Some((array, rest)) = self.0.split_first_chunk() else { return Err(damaged()) };
+        self.0 = rest;
+        Ok(*array)
+    }
+
+    fn bytes(&mut self) -> Result<&'de [u8]> {
+        match self.number() {
+            Ok(length) if length <= self.0.len() as u128 => {
+                let (bytes, rest) = self.0.split_at(length as usize);
+                self.0 = rest;
+                Ok(bytes)
+            }
+            _ => Err(damaged()),
+        }
+    }
+
+    fn text(&mut self) -> Result<&'de str> {
+        std::str::from_utf8(self.bytes()?).map_err(|_| damaged())
+    }
+}
+
+/// Maps 0, -1, 1, -2 to 0, 1, 2, 3, so that a small negative number is short.
+pub(super) fn to_zigzag(value: i128) -> u128 {
+    ((value << 1) ^ (value >> 127)) as u128
+}
+
+fn from_zigzag(number: u128) -> i128 {
+    (number >> 1) as i128 ^ -((number & 1) as i128)
+}
+
+/// Converts a number to the type that it was written as.
+pub(super) fn narrow<T: TryFrom<N>, N>(number: N) -> Result<T> {
+    T::try_from(number).map_err(|_| damaged())
+}
+
+pub(super) fn damaged() -> ValueError {
+    ValueError::new("the encoded value is damaged")
+}

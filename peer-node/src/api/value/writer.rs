@@ -1,0 +1,327 @@
+//! Writes a serde value as tokens.
+
+use peer_base::os::byte_vec;
+use peer_base::util::buffers;
+use serde::{Serialize, Serializer, ser};
+
+use super::error::{Result, ValueError};
+use super::token::{MAX_DEPTH, tag, to_zigzag, too_deep};
+
+pub(super) struct Writer<'out> {
+    out: &'out mut Vec<u8>,
+    depth: usize,
+}
+
+impl<'out> Writer<'out> {
+    pub(super) fn new(out: &'out mut Vec<u8>) -> Self {
+        Self { out, depth: 0 }
+    }
+
+    fn number(&mut self, mut number: u128) {
+        while number >= 0x80 {
+            self.out.push(number as u8 | 0x80);
+            number >>= 7;
+        }
+        self.out.push(number as u8);
+    }
+
+    fn integer(&mut self, tag: u8, number: u128) -> Result<()> {
+        self.out.push(tag);
+        self.number(number);
+        Ok(())
+    }
+
+    fn bytes(&mut self, tag: u8, bytes: &[u8]) -> Result<()> {
+        self.out.push(tag);
+        self.number(bytes.len() as u128);
+        buffers::extend(self.out, bytes);
+        Ok(())
+    }
+
+    fn name(&mut self, name: &str) {
+        self.number(name.len() as u128);
+        self.out.extend_from_slice(name.as_bytes());
+    }
+
+    fn variant(&mut self, tag: u8, index: u32, name: &str) {
+        self.out.push(tag);
+        self.number(index.into());
+        self.name(name);
+    }
+
+    fn descend(&mut self, levels: usize) -> Result<()> {
+        self.depth += levels;
+        if self.depth > MAX_DEPTH { Err(too_deep()) } else { Ok(()) }
+    }
+
+    fn nested<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        self.descend(1)?;
+        value.serialize(&mut *self)?;
+        self.depth -= 1;
+        Ok(())
+    }
+
+    /// Begins a sequence, a map or a struct. That of a variant takes two `levels`.
+    fn begin(&mut self, tag: u8, levels: usize) -> Result<Compound<'_, 'out>> {
+        self.descend(levels)?;
+        let start = self.out.len();
+        self.out.extend_from_slice(&[tag, 0, 0, 0, 0]);
+        Ok(Compound { writer: self, start, levels, count: 0 })
+    }
+}
+
+impl<'a, 'out> Serializer for &'a mut Writer<'out> {
+    type Ok = ();
+    type Error = ValueError;
+    type SerializeSeq = Compound<'a, 'out>;
+    type SerializeTuple = Compound<'a, 'out>;
+    type SerializeTupleStruct = Compound<'a, 'out>;
+    type SerializeTupleVariant = Compound<'a, 'out>;
+    type SerializeMap = Compound<'a, 'out>;
+    type SerializeStruct = Compound<'a, 'out>;
+    type SerializeStructVariant = Compound<'a, 'out>;
+
+    fn serialize_bool(self, value: bool) -> Result<()> {
+        self.out.push(if value { tag::TRUE } else { tag::FALSE });
+        Ok(())
+    }
+
+    fn serialize_u8(self, value: u8) -> Result<()> {
+        self.integer(tag::U8, value.into())
+    }
+
+    fn serialize_i8(self, value: i8) -> Result<()> {
+        self.integer(tag::I8, to_zigzag(value.into()))
+    }
+
+    fn serialize_u16(self, value: u16) -> Result<()> {
+        self.integer(tag::U16, value.into())
+    }
+
+    fn serialize_i16(self, value: i16) -> Result<()> {
+        self.integer(tag::I16, to_zigzag(value.into()))
+    }
+
+    fn serialize_u32(self, value: u32) -> Result<()> {
+        self.integer(tag::U32, value.into())
+    }
+
+    fn serialize_i32(self, value: i32) -> Result<()> {
+        self.integer(tag::I32, to_zigzag(value.into()))
+    }
+
+    fn serialize_u64(self, value: u64) -> Result<()> {
+        self.integer(tag::U64, value.into())
+    }
+
+    fn serialize_i64(self, value: i64) -> Result<()> {
+        self.integer(tag::I64, to_zigzag(value.into()))
+    }
+
+    fn serialize_u128(self, value: u128) -> Result<()> {
+        self.integer(tag::U128, value)
+    }
+
+    fn serialize_i128(self, value: i128) -> Result<()> {
+        self.integer(tag::I128, to_zigzag(value))
+    }
+
+    fn serialize_f32(self, value: f32) -> Result<()> {
+        self.out.push(tag::F32);
+        self.out.extend_from_slice(&value.to_le_bytes());
+        Ok(())
+    }
+
+    fn serialize_f64(self, value: f64) -> Result<()> {
+        self.out.push(tag::F64);
+        self.out.extend_from_slice(&value.to_le_bytes());
+        Ok(())
+    }
+
+    fn serialize_char(self, value: char) -> Result<()> {
+        self.integer(tag::CHAR, value.into())
+    }
+
+    fn serialize_str(self, text: &str) -> Result<()> {
+        self.bytes(tag::STR, text.as_bytes())
+    }
+
+    fn serialize_bytes(self, bytes: &[u8]) -> Result<()> {
+        self.bytes(tag::BYTES, bytes)
+    }
+
+    fn serialize_none(self) -> Result<()> {
+        self.out.push(tag::NONE);
+        Ok(())
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
+        self.out.push(tag::SOME);
+        self.nested(value)
+    }
+
+    fn serialize_unit(self) -> Result<()> {
+        self.out.push(tag::UNIT);
+        Ok(())
+    }
+
+    fn serialize_unit_struct(self, _: &str) -> Result<()> {
+        self.serialize_unit()
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<()> {
+        value.serialize(self)
+    }
+
+    fn serialize_unit_variant(self, _: &str, index: u32, name: &str) -> Result<()> {
+        self.variant(tag::UNIT_VARIANT, index, name);
+        Ok(())
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        index: u32,
+        name: &str,
+        value: &T,
+    ) -> Result<()> {
+        self.variant(tag::VARIANT, index, name);
+        self.nested(value)
+    }
+
+    fn serialize_tuple_variant(self, _: &str, index: u32, name: &str, _: usize) -> Result<Compound<'a, 'out>> {
+        self.variant(tag::VARIANT, index, name);
+        self.begin(tag::SEQ, 2)
+    }
+
+    fn serialize_struct_variant(self, _: &str, index: u32, name: &str, _: usize) -> Result<Compound<'a, 'out>> {
+        self.variant(tag::VARIANT, index, name);
+        self.begin(tag::STRUCT, 2)
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
+        self.begin(tag::SEQ, 1)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Compound<'a, 'out>> {
+        self.begin(tag::SEQ, 1)
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
+        self.begin(tag::SEQ, 1)
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Compound<'a, 'out>> {
+        self.begin(tag::MAP, 1)
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Compound<'a, 'out>> {
+        self.begin(tag::STRUCT, 1)
+    }
+
+    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<()> {
+        if let Some(bytes) = byte_vec::bytes(&items) {
+            return self.bytes(tag::BYTE_LIST, bytes);
+        }
+
+        let mut sequence = self.begin(tag::SEQ, 1)?;
+        for item in items {
+            sequence.item(&item)?;
+        }
+        sequence.finish()
+    }
+}
+
+/// A sequence, a map or a struct that is being written. Its count is filled in at the end, because a type need not
+/// know it before.
+pub(super) struct Compound<'a, 'out> {
+    writer: &'a mut Writer<'out>,
+    /// The position of the tag, which the count follows.
+    start: usize,
+    levels: usize,
+    count: usize,
+}
+
+impl Compound<'_, '_> {
+    fn item<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        self.count += 1;
+        value.serialize(&mut *self.writer)
+    }
+
+    fn finish(self) -> Result<()> {
+        let Ok(count) = u32::try_from(self.count) else {
+            return Err(ValueError::new(format_args!("a collection has more than {} items", u32::MAX)));
+        };
+        self.writer.out[self.start + 1..self.start + 5].copy_from_slice(&count.to_le_bytes());
+        self.writer.depth -= self.levels;
+        Ok(())
+    }
+}
+
+macro_rules! write_items {
+    ($trait:ident, $method:ident) => {
+        impl ser::$trait for Compound<'_, '_> {
+            type Ok = ();
+            type Error = ValueError;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+                self.item(value)
+            }
+
+            fn end(self) -> Result<()> {
+                self.finish()
+            }
+        }
+    };
+}
+
+write_items!(SerializeSeq, serialize_element);
+write_items!(SerializeTuple, serialize_element);
+write_items!(SerializeTupleStruct, serialize_field);
+write_items!(SerializeTupleVariant, serialize_field);
+
+macro_rules! write_fields {
+    ($trait:ident) => {
+        impl ser::$trait for Compound<'_, '_> {
+            type Ok = ();
+            type Error = ValueError;
+
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, name: &str, value: &T) -> Result<()> {
+                self.writer.name(name);
+                self.item(value)
+            }
+
+            fn skip_field(&mut self, name: &str) -> Result<()> {
+                self.writer.out[self.start] = tag::STRUCT_WITH_SKIPS;
+                self.writer.name(name);
+                self.writer.out.push(tag::SKIPPED);
+                self.count += 1;
+                Ok(())
+            }
+
+            fn end(self) -> Result<()> {
+                self.finish()
+            }
+        }
+    };
+}
+
+write_fields!(SerializeStruct);
+write_fields!(SerializeStructVariant);
+
+impl ser::SerializeMap for Compound<'_, '_> {
+    type Ok = ();
+    type Error = ValueError;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<()> {
+        self.item(key)
+    }
+
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
+        value.serialize(&mut *self.writer)
+    }
+
+    fn end(self) -> Result<()> {
+        self.finish()
+    }
+}

@@ -1,0 +1,252 @@
+//! The futures that call one function on several nodes at once.
+
+use std::any::type_name;
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use peer_base::util::timeouts::CALL;
+use peer_base::util::{buffers, sort};
+use peer_node::api::codec::CodecError;
+use peer_node::api::value::{self, ValueError};
+use peer_node::diag::error::{Error, ErrorKind, ErrorWatcher};
+use peer_node::protocol::registry::RemoteFn;
+
+use super::call::{Call, Outcome};
+use super::spawned::TaskId;
+use super::{lost, send};
+use crate::link::pending_calls::CallName;
+use crate::options::answer;
+use crate::state::handle::Handle;
+use crate::verdicts::lost_error::{LostError, LostKind, Receipt, one_line};
+
+/// The future of [`Nodes::call_all`](crate::Nodes::call_all). It sends the calls when it is first polled.
+#[must_use = "the calls are not sent until they are awaited"]
+pub struct CallAll<R>(Calls<R>);
+
+/// The future of [`Nodes::try_call_all`](crate::Nodes::try_call_all). It sends the calls when it is first polled.
+#[must_use = "the calls are not sent until they are awaited"]
+pub struct TryCallAll<R>(Calls<R>);
+
+impl<R> CallAll<R> {
+    /// Sets the time limit, as [`Call::timeout`] does for one call.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.0.timeout = timeout;
+        self
+    }
+}
+
+impl<R> TryCallAll<R> {
+    /// Sets the time limit, as [`Call::timeout`] does for one call.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.0.timeout = timeout;
+        self
+    }
+}
+
+impl<R> Future for CallAll<R> {
+    type Output = Result<Vec<R>, Error>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let mut all = ready!(self.0.poll(cx));
+        if all.iter().any(|call| call.outcome.result.is_err()) {
+            all = vec![first_failure(all)];
+        } else {
+            answer::record_list::<R>(all.iter().any(|call| call.outcome.is_negative));
+        }
+        Poll::Ready(self.0.hand_out(all))
+    }
+}
+
+impl<R> Future for TryCallAll<R> {
+    type Output = Vec<Result<R, Error>>;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let all = ready!(self.0.poll(cx));
+        Poll::Ready(self.0.hand_out(all))
+    }
+}
+
+/// What both futures share.
+pub(crate) struct Calls<R> {
+    /// The peers that have not been called yet. A restart before the first poll replaces their processes.
+    peers: Vec<Arc<Handle>>,
+    function: &'static str,
+    arguments: Result<Vec<u8>, ValueError>,
+    decode: fn(&[u8]) -> Result<R, CodecError>,
+    timeout: Duration,
+    created_in: Option<TaskId>,
+    sent: Vec<SentCall<R>>,
+}
+
+// The results are never pinned.
+impl<R> Unpin for Calls<R> {}
+
+struct SentCall<R> {
+    call: Call<R>,
+    outcome: Option<Outcome<R>>,
+}
+
+struct EndedCall<R> {
+    call: Call<R>,
+    outcome: Outcome<R>,
+}
+
+impl<R: serde::Serialize + serde::de::DeserializeOwned> Calls<R> {
+    pub(crate) fn new<F: RemoteFn<A, M, Output = R>, A, M>(peers: Vec<Arc<Handle>>, args: &A) -> Self {
+        let mut arguments = Vec::new();
+        let encoded = F::encode(args, &mut arguments);
+        Self {
+            peers,
+            function: type_name::<F>(),
+            arguments: encoded.map(|()| arguments),
+            decode: |bytes| Ok(value::decode(bytes)?),
+            timeout: CALL,
+            created_in: TaskId::current(),
+            sent: Vec::new(),
+        }
+    }
+}
+
+impl<R> Calls<R> {
+    pub(crate) fn with_one_result(self) -> CallAll<R> {
+        CallAll(self)
+    }
+
+    pub(crate) fn with_each_result(self) -> TryCallAll<R> {
+        TryCallAll(self)
+    }
+
+    /// Waits until every call has ended, and returns them in the order of the peers.
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Vec<EndedCall<R>>> {
+        for handle in std::mem::take(&mut self.peers) {
+            self.sent.push(SentCall { call: self.call_to(&handle), outcome: None });
+        }
+
+        for sent in self.sent.iter_mut().filter(|sent| sent.outcome.is_none()) {
+            if let Poll::Ready(outcome) = sent.call.poll_outcome(cx) {
+                sent.outcome = Some(outcome);
+            }
+        }
+        if self.sent.iter().any(|sent| sent.outcome.is_none()) {
+            return Poll::Pending;
+        }
+        Poll::Ready(self.take_ended())
+    }
+
+    fn call_to(&self, handle: &Handle) -> Call<R> {
+        let peer = handle.current();
+        let frame = send::typed_call(&peer, self.function, &|out| {
+            buffers::extend(out, self.arguments.as_ref().map_err(ValueError::clone)?);
+            Ok(())
+        });
+        Call::new(peer, CallName::of(self.function), frame, self.decode).timeout(self.timeout)
+    }
+
+    fn take_ended(&mut self) -> Vec<EndedCall<R>> {
+        self.sent.drain(..).filter_map(|sent| Some(EndedCall { outcome: sent.outcome?, call: sent.call })).collect()
+    }
+
+    fn hand_out<C: FromIterator<Result<R, Error>>>(&self, all: Vec<EndedCall<R>>) -> C {
+        all.into_iter().map(|ended| ended.call.hand_out(ended.outcome, self.created_in)).collect()
+    }
+
+    fn debug(&self, name: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct(name).field("function", &self.function).field("timeout", &self.timeout).finish_non_exhaustive()
+    }
+}
+
+/// The failures so far are lost if the caller does not wait for the other nodes.
+impl<R> Drop for Calls<R> {
+    fn drop(&mut self) {
+        for EndedCall { call, outcome } in self.take_ended() {
+            if let Some(failure) = call.failure(&outcome) {
+                lost::record(call.peer(), failure);
+            }
+        }
+    }
+}
+
+impl<R> EndedCall<R> {
+    fn error_kind(&self) -> Option<&ErrorKind> {
+        self.outcome.result.as_ref().err().map(Error::unwatched_kind)
+    }
+
+    fn panic_location(&self) -> Option<&str> {
+        match self.error_kind()? {
+            ErrorKind::Panic(panic) => Some(panic.location()),
+            _ => None,
+        }
+    }
+
+    fn failure_text(&self) -> Option<String> {
+        match &self.outcome.result {
+            Ok(_) => self.outcome.returned_err.clone(),
+            Err(error) => Some(error.unwatched_text()),
+        }
+    }
+}
+
+/// Returns the call that failed first, with the other failures added to its error. At least one call must have failed.
+fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
+    sort::by_key(&mut all, |ended| (ended.outcome.result.is_ok(), ended.outcome.at));
+    let like_first = record_panics(&all);
+    let mut first = all.remove(0);
+
+    if let Err(mut error) = first.outcome.result {
+        for other in &all {
+            if let Some(text) = other.failure_text() {
+                error =
+                    error.note(&format!("also on node `{}`: {}", other.call.peer().identity.node(), one_line(&text)));
+            }
+        }
+        error.add_watcher(Arc::new(LeadingPanics(like_first)));
+        first.outcome.result = Err(error);
+    }
+    first
+}
+
+/// Makes incidents of the panics, unless one panic is all that went wrong. A test that expects the error of one node
+/// would otherwise miss the panic of another. Returns the incidents that are the same panic as the first failure.
+fn record_panics<R>(all: &[EndedCall<R>]) -> Vec<Arc<LostError>> {
+    let is_like_first = |ended: &EndedCall<R>| ended.panic_location() == all[0].panic_location();
+    let is_harmless = |ended: &EndedCall<R>| matches!(ended.error_kind(), None | Some(ErrorKind::Timeout));
+    if all.iter().all(|ended| is_like_first(ended) || is_harmless(ended)) {
+        return Vec::new();
+    }
+
+    let mut like_first = Vec::new();
+    for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
+        let Some(failure) = ended.call.failure(&ended.outcome) else { continue };
+        let incident = lost::record(ended.call.peer(), LostError { kind: LostKind::ListedPanic, ..failure });
+        if is_like_first(ended) {
+            like_first.extend(incident);
+        }
+    }
+    like_first
+}
+
+/// The panics that the test receives by asking the error for its panic.
+struct LeadingPanics(Vec<Arc<LostError>>);
+
+impl ErrorWatcher for LeadingPanics {
+    fn panic_read(&self) {
+        for panic in &self.0 {
+            *panic.receipt.lock() = Receipt::Received;
+        }
+    }
+}
+
+impl<R> fmt::Debug for CallAll<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.debug("CallAll", f)
+    }
+}
+
+impl<R> fmt::Debug for TryCallAll<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.debug("TryCallAll", f)
+    }
+}

@@ -1,0 +1,72 @@
+//! Finds out whether the error of a call in a spawned task reaches the code of the test.
+//!
+//! After `tokio::spawn(node.call(..))`, the error is the output of the task. If nothing takes it from the `JoinHandle`,
+//! tokio drops it under the id of that task. An error that was taken is dropped elsewhere.
+//!
+//! The code of a task can also drop an error under that id, after it has asked `is_err`. So an unread error counts as
+//! lost only if its call was handed to the task, or if the body of the test drops it with the `JoinHandle`.
+
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+use peer_node::diag::error::{Error, ErrorWatcher};
+
+use super::lost;
+use crate::state::incarnation::Incarnation;
+use crate::verdicts::lost_error::{LostError, Receipt};
+use crate::verdicts::observation::Poller;
+
+/// Identifies a task of tokio.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct TaskId(u64);
+
+impl TaskId {
+    /// Returns `None` outside a spawned task, and always with a tokio before 1.41, whose tasks have no ids.
+    #[allow(dead_code, unused_imports, reason = "the import shadows the local function, if tokio has one of that name")]
+    pub(super) fn current() -> Option<Self> {
+        fn try_id() -> Option<u64> {
+            None
+        }
+        let id = {
+            use tokio::task::*;
+            try_id()?
+        };
+        Some(Self(BuildHasherDefault::<DefaultHasher>::default().hash_one(id)))
+    }
+}
+
+/// Follows a failure that a call is about to return, if a spawned task polls that call. `created_in` is the task that
+/// has created the call. There is no `error` to follow if the function has returned an `Err` as its value.
+pub(super) fn watch(peer: &Incarnation, failure: LostError, error: Option<&mut Error>, created_in: Option<TaskId>) {
+    let Some(task) = TaskId::current() else { return };
+    *failure.receipt.lock() = Receipt::Unknown;
+    let Some(lost) = lost::record(peer, failure) else { return };
+
+    if let Some(error) = error {
+        let was_handed_over = created_in != Some(task);
+        error.add_watcher(Arc::new(TaskOutput { lost, task, was_handed_over }));
+    }
+}
+
+struct TaskOutput {
+    lost: Arc<LostError>,
+    task: TaskId,
+    was_handed_over: bool,
+}
+
+impl ErrorWatcher for TaskOutput {
+    fn read(&self) {
+        *self.lost.receipt.lock() = Receipt::Received;
+    }
+}
+
+impl Drop for TaskOutput {
+    fn drop(&mut self) {
+        let mut receipt = self.lost.receipt.lock();
+        if TaskId::current() != Some(self.task) {
+            *receipt = Receipt::Received;
+        } else if *receipt == Receipt::Unknown && (self.was_handed_over || Poller::current() == Poller::Body) {
+            *receipt = Receipt::Lost;
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Calls any selection of peers together.
+
+use std::fmt::Debug;
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+use peer_base::util::timeouts::UNLIMITED;
+use peer_node::api::value;
+use peer_node::diag::error::{Error, ErrorKind};
+use peer_node::protocol::registry::RemoteFn;
+use serde::Serialize;
+
+use super::eventually;
+use crate::calls::call_all::{CallAll, Calls, TryCallAll};
+use crate::control::peer::Peer;
+use crate::verdicts::lost_error::one_line;
+
+/// Calls several peers together: the [`Nodes`](crate::Nodes) of a test, or any slice, array or `Vec` of peers. The
+/// prelude imports this trait.
+///
+/// ```test_harness
+/// use peer::prelude::*;
+/// #[remote]
+/// fn leader() -> Option<u32> { Some(1) }
+/// #[peer_test(nodes = 3)]
+/// async fn the_survivors_have_a_leader(nodes: Nodes) -> peer::Result {
+///     nodes[2].kill().await?;
+///     assert_eq!(nodes[..2].agree(Duration::from_secs(30), leader, ()).await?, Some(1));
+///     assert_eq!([&nodes[1], &nodes[0]].call_all(leader, ()).await?, [Some(1); 2]);
+///     Ok(())
+/// }
+/// ```
+pub trait PeerSlice: sealed::Peers {
+    /// Does for these peers what [`Nodes::call_all`](crate::Nodes::call_all) does.
+    fn call_all<F: RemoteFn<A, M>, A, M>(&self, _function: F, args: A) -> CallAll<F::Output> {
+        calls::<F, A, M>(&self.to_peers(), &args).with_one_result()
+    }
+
+    /// Does for these peers what [`Nodes::try_call_all`](crate::Nodes::try_call_all) does.
+    fn try_call_all<F: RemoteFn<A, M>, A, M>(&self, _function: F, args: A) -> TryCallAll<F::Output> {
+        calls::<F, A, M>(&self.to_peers(), &args).with_each_result()
+    }
+
+    /// Calls `function` on all these peers until they give the same answer, and returns that answer. It repeats the
+    /// calls as [`eventually`](crate::eventually) does, also after an error. A call may take the whole `limit`.
+    ///
+    /// `false`, `None` and `Err` mean "not yet", also inside `Ok` or `Some`. So with a function that returns `bool`, this
+    /// waits until every node says `true`. Any other answer counts, even if all nodes still have an old one: to wait for
+    /// a certain state, let the function compare it.
+    ///
+    /// # Errors
+    /// `is_timeout` after `limit`, with the last answer of each node. `is_badarg` if there are no peers.
+    #[track_caller]
+    fn agree<F, A, M>(&self, limit: Duration, _function: F, args: A) -> impl Future<Output = Result<F::Output, Error>>
+    where
+        F: RemoteFn<A, M, Output: PartialEq + Debug>,
+    {
+        let peers = self.to_peers();
+        let caller = Location::caller();
+        async move {
+            if peers.is_empty() {
+                return Err(Error::new(ErrorKind::BadArg, format!("`agree` at {caller}"), "no peer is selected"));
+            }
+
+            let peers = &peers;
+            let attempt = move || {
+                let answers = calls::<F, A, M>(peers, &args).with_one_result().timeout(UNLIMITED);
+                async move {
+                    let answers = answers.await.map_err(|error| error.without_output().to_string())?;
+                    // In a tuple, `eventually` does not judge the answer again.
+                    common_answer(peers, answers).map(|answer| (answer,))
+                }
+            };
+            let (answer,) = eventually::poll("agree", limit, attempt, caller).await?;
+            Ok(answer)
+        }
+    }
+}
+
+impl PeerSlice for [Peer] {}
+impl PeerSlice for [&Peer] {}
+
+mod sealed {
+    use crate::control::peer::Peer;
+
+    pub trait Peers {
+        fn to_peers(&self) -> Vec<Peer>;
+    }
+
+    impl<P: std::borrow::Borrow<Peer>> Peers for [P] {
+        fn to_peers(&self) -> Vec<Peer> {
+            self.iter().map(|peer| peer.borrow().clone()).collect()
+        }
+    }
+}
+
+fn calls<F: RemoteFn<A, M>, A, M>(peers: &[Peer], args: &A) -> Calls<F::Output> {
+    Calls::new::<F, A, M>(peers.iter().map(|peer| Arc::clone(&peer.handle)).collect(), args)
+}
+
+/// The error lists the answer of each peer.
+fn common_answer<R: PartialEq + Debug + Serialize>(peers: &[Peer], mut answers: Vec<R>) -> Result<R, String> {
+    let is_negative = value::encode(&answers[0]).is_ok_and(|bytes| value::is_negative(&bytes));
+    if !is_negative && answers.iter().all(|answer| *answer == answers[0]) {
+        return Ok(answers.swap_remove(0));
+    }
+
+    let describe = |(peer, answer): (&Peer, &R)| one_line(&format!("`{}` answered {answer:?}", peer.name()));
+    Err(peers.iter().zip(&answers).map(describe).collect::<Vec<_>>().join(", "))
+}

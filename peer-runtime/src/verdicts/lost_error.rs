@@ -1,0 +1,77 @@
+//! An error that may never reach the code of the test: that of a cast, of a dropped call, or of a lost message.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
+
+use peer_base::util::mutex::Mutex;
+use peer_base::util::{sanitize, truncate};
+
+use crate::options::Crashes;
+
+/// How many bytes of an error's text are kept.
+const MAX_TEXT: usize = 2_000;
+
+#[derive(Debug)]
+pub struct LostError {
+    /// `None` if the test itself has lost a message.
+    pub node: Option<Arc<str>>,
+    /// The operation, and what has happened to it.
+    pub text: String,
+    /// When the origin learned of the error.
+    pub at: Instant,
+    pub kind: LostKind,
+    /// The peer's own option `crashes`.
+    pub(crate) crashes: Option<Crashes>,
+    pub(crate) receipt: Mutex<Receipt>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LostKind {
+    Error,
+    Panic,
+    /// A panic that the error of `call_all` has only as one of several failures.
+    ListedPanic,
+    /// A cast or a message went to a node that had gone down by itself.
+    NodeDown,
+}
+
+/// Whether the code of the test has received an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Receipt {
+    Received,
+    /// A spawned task has got the error, and nothing has read it. The test may have asked only `is_err`.
+    Unknown,
+    Lost,
+}
+
+impl LostError {
+    pub(crate) fn new(kind: LostKind, text: &str) -> Self {
+        let receipt = Mutex::new(Receipt::Lost);
+        Self { node: None, text: one_line(text), at: Instant::now(), kind, crashes: None, receipt }
+    }
+
+    pub fn receipt(&self) -> Receipt {
+        *self.receipt.lock()
+    }
+}
+
+impl fmt::Display for LostError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.node {
+            Some(node) => write!(f, "`{node}` had an error that the test never received: {}", self.text),
+            None => f.write_str(&self.text),
+        }
+    }
+}
+
+/// Makes the text of an error fit into a warning or an entry of the timeline.
+pub(crate) fn one_line(text: &str) -> String {
+    let start = truncate::start(text, MAX_TEXT);
+    let lines: Vec<&str> = start.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let mut line = sanitize::text(&lines.join("; ")).into_owned();
+    if start.len() < text.len() {
+        line.push_str("..");
+    }
+    line
+}

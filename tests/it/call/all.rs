@@ -1,0 +1,107 @@
+//! Calls to several nodes at once.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use peer::prelude::*;
+use support::*;
+
+static LEVEL: AtomicU32 = AtomicU32::new(0);
+
+#[remote]
+fn set_level(level: u32) {
+    LEVEL.store(level, Ordering::Relaxed);
+}
+
+/// Rises with each call, up to 5.
+#[remote]
+fn rising_level() -> u32 {
+    LEVEL.fetch_add(1, Ordering::Relaxed).min(5)
+}
+
+#[remote]
+fn has_risen() -> bool {
+    rising_level() == 5
+}
+
+#[remote]
+fn name() -> String {
+    peer::node::name()
+}
+
+#[remote]
+async fn fail_with_message() -> peer::Result {
+    Err(mailbox::<String>("error").recv_within(peer::UNLIMITED).await?)?
+}
+
+#[remote]
+fn always_panic() {
+    panic!("no quorum");
+}
+
+#[peer_test(nodes = 3, strict)]
+async fn the_error_begins_with_the_first_failure_and_lists_the_others(nodes: Nodes) -> peer::Result {
+    // The future is not polled between the failures.
+    let calls = sent(nodes.call_all(fail_with_message, ()).timeout(DEADLINE));
+    nodes[2].kill().await?;
+    nodes[1].send("error", "disk full");
+    nodes[0].send("error", "no quorum");
+
+    let error = calls.await.unwrap_err();
+    assert!(error.is_noconnection());
+    assert_eq!(error.node(), Some(&*nodes[2].node()));
+    says(error, &[&nodes[0].node(), "no quorum", &nodes[1].node(), "disk full"]);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn the_calls_take_a_time_limit(nodes: Nodes) {
+    let limit = Duration::from_millis(7);
+    says(nodes.call_all(fail_with_message, ()).timeout(limit).await.unwrap_err(), &["7ms"]);
+    for result in nodes.try_call_all(fail_with_message, ()).timeout(limit).await {
+        says(result.unwrap_err(), &["7ms"]);
+    }
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn the_same_panic_in_every_node_is_received(nodes: Nodes) {
+    assert!(nodes.call_all(always_panic, ()).await.is_err());
+}
+
+#[peer_test(nodes = 3, strict)]
+async fn any_selection_can_be_called(nodes: Nodes) -> peer::Result {
+    nodes[2].kill().await?;
+    let names = [nodes[0].node(), nodes[1].node()];
+    let survivors = || nodes.iter().filter(|node| node.state() == PeerState::Running);
+
+    assert_eq!(nodes[..2].call_all(name, ()).await?, names);
+    assert_eq!(survivors().collect::<Nodes>().call_all(name, ()).await?, names);
+    assert_eq!(survivors().collect::<Vec<_>>().call_all(name, ()).await?, names);
+    let results = nodes[1..].try_call_all(name, ()).await;
+    assert!(matches!(&results[..], [Ok(_), Err(error)] if error.is_noconnection()));
+    Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn the_calls_go_to_the_processes_of_the_first_poll(nodes: Nodes) -> peer::Result {
+    let calls = nodes.call_all(name, ());
+    nodes[0].restart().await?;
+    assert_eq!(calls.await?, [nodes[0].node()]);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn agree_waits_for_one_positive_answer(nodes: Nodes) -> peer::Result {
+    assert!(nodes.agree(DEADLINE, has_risen, ()).await?);
+
+    nodes[0].call(set_level, (0,)).await?;
+    assert_eq!(tokio::spawn(async move { nodes.agree(DEADLINE, rising_level, ()).await }).await??, 5);
+    Ok(())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn a_disagreement_shows_each_answer(nodes: Nodes) {
+    let error = nodes.agree(Duration::from_secs(2), name, ()).await.unwrap_err();
+    assert!(error.is_timeout());
+    says(error, &[file!(), &nodes[0].node(), &nodes[1].node()]);
+    assert!(nodes[..0].agree(DEADLINE, name, ()).await.unwrap_err().is_badarg());
+}
