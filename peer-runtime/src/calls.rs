@@ -8,6 +8,7 @@ mod barrier;
 pub(crate) mod call;
 pub(crate) mod call_all;
 pub(crate) mod connection;
+mod first_failure;
 pub(crate) mod heartbeat;
 pub(crate) mod lost;
 pub(crate) mod send;

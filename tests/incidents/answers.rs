@@ -58,17 +58,22 @@ fn flags() -> Vec<bool> {
 
 #[peer_test(nodes = 2)]
 #[ignore = "other tests run it"]
-async fn all_say_false(nodes: Nodes) -> peer::Result {
+async fn some_say_false(nodes: Nodes) -> peer::Result {
     eventually(DEADLINE, || nodes.call_all(is_leader, ())).await?;
     eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.ok() }).await?;
+    nodes.call_all(is_leader, ()).await?;
+    eventually(DEADLINE, || async { Some(nodes.try_call_all(is_leader, ()).await) }).await?;
+    // Now only the first node says `true`.
+    nodes[0].call(is_leader, ()).await?;
+    eventually(DEADLINE, || nodes.call_all(is_leader, ())).await?;
     Ok(())
 }
 
 #[peer_test]
 fn negative_answers_of_call_all_are_a_warning() {
-    let text = run(&mut driven!("all_say_false")).passed().text();
-    assert_eq!(lines_like(&text, format!("warning (answer){ANY}agree")), 2, "{text}");
-    run(driven!("all_say_false").env("PEER_STRICT", "1")).failed();
+    let text = run(&mut driven!("some_say_false")).passed().text();
+    assert_eq!(lines_like(&text, format!("warning (answer){ANY}agree")), 4, "{text}");
+    run(driven!("some_say_false").env("PEER_STRICT", "1")).failed();
 }
 
 #[peer_test(nodes = 2, strict)]
@@ -77,5 +82,9 @@ async fn a_list_that_is_only_data_is_no_warning(nodes: Nodes) -> peer::Result {
     eventually(DEADLINE, || nodes.call_all(flags, ())).await?;
     eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.map(|list| (list,)) }).await?;
     eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.map(|list| list == [true; 2]) }).await?;
+
+    nodes[0].call(is_leader, ()).await?;
+    let has_one_leader = |list: &Vec<bool>| list[0] != list[1];
+    eventually(DEADLINE, || async { nodes.call_all(is_leader, ()).await.ok().filter(has_one_leader) }).await?;
     Ok(())
 }

@@ -92,6 +92,10 @@ async fn loses(nodes: Nodes) -> peer::Result {
         "cast without remote" => node.cast(not_remote, ()),
         "cast of a secret" => node.cast(obey, (Order::Secret,)),
         "cast in a node" => node.call(cast_in_own_peer, ()).await?,
+        "cast before a stop" => {
+            node.cast(obey, (Order::Fail,));
+            node.stop().await?;
+        }
         "dropped call" => {
             drop(sent(node.call(await_order, ())));
             node.send("orders", Order::Fail);
@@ -109,7 +113,10 @@ async fn loses(nodes: Nodes) -> peer::Result {
             eventually(DEADLINE, async || task.is_finished()).await?;
         }
         "spawned block" => finished(&tokio::spawn(async move { node.call(obey, (Order::Fail,)).await })).await,
-        "spawned panic" => finished(&tokio::spawn(node.call(obey, (Order::Panic,)))).await,
+        "spawned panic" => {
+            let task = tokio::spawn(async move { node.call(obey, (Order::Panic,)).await }).abort_handle();
+            eventually(DEADLINE, async || task.is_finished()).await?;
+        }
         "panic beside an error" => {
             nodes[0].send("orders", Order::Fail);
             node.send("orders", Order::Panic);
@@ -148,6 +155,7 @@ fn each_lost_error_warns_and_fails_a_strict_test() {
         ("cast without remote", &lost, "not_remote"),
         ("cast of a secret", &lost, "Order::Secret"),
         ("cast in a node", &lost, "not_remote"),
+        ("cast before a stop", &lost, ERROR),
         ("dropped call", &lost, ERROR),
         ("late error", &lost, ERROR),
         ("dropped call_all", &lost, ERROR),
@@ -240,6 +248,19 @@ async fn an_error_that_the_test_receives_is_silent(nodes: Nodes) -> peer::Result
     assert!(tokio::spawn(async { call.await.unwrap_err().is_returned() }).await?);
     assert!(tokio::spawn(async move { node.call(obey, (Order::Fail,)).await.is_err() }).await?);
     Ok(())
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn a_local_task_receives_its_own_error(nodes: Nodes) {
+    let tasks = tokio::task::LocalSet::new();
+    let task = tasks.spawn_local(async move { nodes[0].call(obey, (Order::Fail,)).await.is_err() });
+    assert!(tasks.run_until(task).await.unwrap());
+}
+
+#[peer_test(nodes = 1, strict)]
+async fn the_attempt_that_eventually_gives_up_is_silent(nodes: Nodes) {
+    assert!(eventually(SHORT, || nodes[0].call(await_order, ())).await.unwrap_err().is_timeout());
+    nodes[0].send("orders", Order::Fail);
 }
 
 #[peer_test(nodes = 3, strict)]

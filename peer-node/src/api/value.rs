@@ -44,20 +44,22 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, ValueError> {
     Ok(out)
 }
 
-/// Decodes a value. In case of doubt, it takes the presentation whose result encodes to the same bytes again.
+/// Decodes a value. In case of doubt, it takes the presentation whose result encodes to those bytes again, in any order.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueError> {
-    let mut fallback = match read(bytes, Presentation::Json) {
+    let mut fallback = match read(bytes, Presentation::Usual) {
         Ok(first) if first.doubts == Doubts::NONE || encodes_to(&first.value, bytes) => return Ok(first.value),
         first => first.map(|first| first.value),
     };
 
-    for presentation in [Presentation::Exact, Presentation::ByPosition, Presentation::JsonWithoutSome] {
+    for presentation in
+        [Presentation::Json, Presentation::Exact, Presentation::ByPosition, Presentation::JsonWithoutSome]
+    {
         let Ok(other) = read(bytes, presentation) else { continue };
         if encodes_to(&other.value, bytes) {
             return Ok(other.value);
         }
         // A type may change its value on purpose, as with `skip_deserializing`. Then no result encodes to the same bytes.
-        if presentation == Presentation::Exact && fallback.is_err() {
+        if matches!(presentation, Presentation::Json | Presentation::Exact) && fallback.is_err() {
             fallback = Ok(other.value);
         }
     }
@@ -88,8 +90,9 @@ struct Decoded<T> {
 
 /// Returns the first success, or else the first error.
 fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
-    read(bytes, Presentation::Json).or_else(|first_error| {
-        read(bytes, Presentation::Exact)
+    read(bytes, Presentation::Usual).or_else(|first_error| {
+        read(bytes, Presentation::Json)
+            .or_else(|_| read(bytes, Presentation::Exact))
             .or_else(|_| read(bytes, Presentation::JsonWithoutSome))
             .map_err(|_| first_error)
     })
@@ -98,9 +101,10 @@ fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueEr
 fn read<T: DeserializeOwned>(bytes: &[u8], presentation: Presentation) -> Result<Decoded<T>, ValueError> {
     let mut reader = Reader::new(bytes, presentation);
     loop {
-        match T::deserialize(&mut reader) {
-            Ok(value) => return Ok(Decoded { value, doubts: reader.finish()? }),
-            Err(error) => reader = reader.retry(bytes).ok_or(error)?,
+        let result = T::deserialize(&mut reader);
+        match reader.retry(bytes) {
+            Some(next) => reader = next,
+            None => return Ok(Decoded { value: result?, doubts: reader.finish()? }),
         }
     }
 }

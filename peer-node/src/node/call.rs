@@ -152,7 +152,7 @@ fn reply(
             return true;
         }
         // A cast needs no result. Its panic has been printed, and the origin reads it there.
-        (_, Ok(CallOutcome::Later)) | (None, Ok(_) | Err((Refusal::Codec, _))) => return true,
+        (_, Ok(CallOutcome::Later)) | (None, Ok(_)) => return true,
         (Some(_), Ok(CallOutcome::Reply(mut frame))) => match frame::finish(&mut frame, limit) {
             // If the queue is empty, a large frame becomes the queue's new buffer. This avoids copying the frame.
             Ok(()) => {

@@ -26,10 +26,11 @@ use tokio::sync::oneshot;
 use super::spawned::{self, TaskId};
 use super::{backtraces, lost};
 use crate::link::pending_calls::{Arrival, CallAnswer, CallName, Caller};
+use crate::options::answer;
 use crate::state::address;
 use crate::state::incarnation::Incarnation;
 use crate::util::cargo;
-use crate::verdicts::lost_error::LostError;
+use crate::verdicts::lost_error::{LostError, LostKind};
 use crate::verdicts::observation::Observation;
 
 const STILL_RUNNING: &str = "the function is still running in the node; set a longer limit with `.timeout(..)`";
@@ -141,11 +142,20 @@ impl<R> Call<R> {
 
     /// Returns the failure that the test misses if it never gets this outcome.
     pub(super) fn failure(&self, outcome: &Outcome<R>) -> Option<LostError> {
-        match &outcome.result {
-            _ if self.call.caller == Caller::Library => None,
-            Ok(_) => Some(lost::of_failure(&self.call.name, outcome.returned_err.as_ref()?, outcome.at)),
-            Err(error) => lost::of_error(error, outcome.at),
+        let failure = match &outcome.result {
+            Ok(_) => lost::of_failure(&self.call.name, outcome.returned_err.as_ref()?, outcome.at),
+            Err(error) => lost::of_error(error, outcome.at)?,
+        };
+        match self.call.caller {
+            Caller::Test => Some(failure),
+            Caller::Attempt if failure.kind == LostKind::Panic => Some(failure),
+            Caller::Attempt | Caller::Library => None,
         }
+    }
+
+    /// The error for an `Err` that the function has returned as its value.
+    pub(super) fn returned_error(&self, text: &str) -> Error {
+        self.call.error(ErrorKind::Returned, text)
     }
 
     /// Returns the result for the code that awaits a future which the task `created_in` has created.
@@ -173,6 +183,8 @@ impl UntypedCall {
         self.peer.check_running(|| self.operation()).inspect_err(|_| self.peer.observe(Observation::Error))?;
         if !self.peer.owner.errors_reach_test() {
             self.caller = Caller::Library;
+        } else if answer::is_in_attempt() {
+            self.caller = Caller::Attempt;
         }
         let answer = self.peer.link.calls.add(seq, self.name.clone(), self.caller, Deadline::of_user(self.timeout));
         // If the connection is closed, the send fails, and the call is answered with the reason why the peer went down.

@@ -7,20 +7,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use peer_base::util::buffers;
 use peer_base::util::timeouts::CALL;
-use peer_base::util::{buffers, sort};
 use peer_node::api::codec::CodecError;
 use peer_node::api::value::{self, ValueError};
-use peer_node::diag::error::{Error, ErrorKind, ErrorWatcher};
+use peer_node::diag::error::Error;
 use peer_node::protocol::registry::RemoteFn;
 
 use super::call::{Call, Outcome};
+use super::first_failure::{EndedCall, first_failure};
 use super::spawned::TaskId;
 use super::{lost, send};
 use crate::link::pending_calls::CallName;
 use crate::options::answer;
 use crate::state::handle::Handle;
-use crate::verdicts::lost_error::{LostError, LostKind, Receipt, one_line};
 
 /// The future of [`Nodes::call_all`](crate::Nodes::call_all). It sends the calls when it is first polled.
 #[must_use = "the calls are not sent until they are awaited"]
@@ -53,8 +53,6 @@ impl<R> Future for CallAll<R> {
         let mut all = ready!(self.0.poll(cx));
         if all.iter().any(|call| call.outcome.result.is_err()) {
             all = vec![first_failure(all)];
-        } else {
-            answer::record_list::<R>(all.iter().any(|call| call.outcome.is_negative));
         }
         Poll::Ready(self.0.hand_out(all))
     }
@@ -87,11 +85,6 @@ impl<R> Unpin for Calls<R> {}
 struct SentCall<R> {
     call: Call<R>,
     outcome: Option<Outcome<R>>,
-}
-
-struct EndedCall<R> {
-    call: Call<R>,
-    outcome: Outcome<R>,
 }
 
 impl<R: serde::Serialize + serde::de::DeserializeOwned> Calls<R> {
@@ -133,7 +126,11 @@ impl<R> Calls<R> {
         if self.sent.iter().any(|sent| sent.outcome.is_none()) {
             return Poll::Pending;
         }
-        Poll::Ready(self.take_ended())
+
+        let all = self.take_ended();
+        let negative = all.iter().filter(|ended| ended.outcome.is_negative).count();
+        answer::record_list::<R>(negative, all.len());
+        Poll::Ready(all)
     }
 
     fn call_to(&self, handle: &Handle) -> Call<R> {
@@ -165,76 +162,6 @@ impl<R> Drop for Calls<R> {
             if let Some(failure) = call.failure(&outcome) {
                 lost::record(call.peer(), failure);
             }
-        }
-    }
-}
-
-impl<R> EndedCall<R> {
-    fn error_kind(&self) -> Option<&ErrorKind> {
-        self.outcome.result.as_ref().err().map(Error::unwatched_kind)
-    }
-
-    fn panic_location(&self) -> Option<&str> {
-        match self.error_kind()? {
-            ErrorKind::Panic(panic) => Some(panic.location()),
-            _ => None,
-        }
-    }
-
-    fn failure_text(&self) -> Option<String> {
-        match &self.outcome.result {
-            Ok(_) => self.outcome.returned_err.clone(),
-            Err(error) => Some(error.unwatched_text()),
-        }
-    }
-}
-
-/// Returns the call that failed first, with the other failures added to its error. At least one call must have failed.
-fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
-    sort::by_key(&mut all, |ended| (ended.outcome.result.is_ok(), ended.outcome.at));
-    let like_first = record_panics(&all);
-    let mut first = all.remove(0);
-
-    if let Err(mut error) = first.outcome.result {
-        for other in &all {
-            if let Some(text) = other.failure_text() {
-                error =
-                    error.note(&format!("also on node `{}`: {}", other.call.peer().identity.node(), one_line(&text)));
-            }
-        }
-        error.add_watcher(Arc::new(LeadingPanics(like_first)));
-        first.outcome.result = Err(error);
-    }
-    first
-}
-
-/// Makes incidents of the panics, unless one panic is all that went wrong. A test that expects the error of one node
-/// would otherwise miss the panic of another. Returns the incidents that are the same panic as the first failure.
-fn record_panics<R>(all: &[EndedCall<R>]) -> Vec<Arc<LostError>> {
-    let is_like_first = |ended: &EndedCall<R>| ended.panic_location() == all[0].panic_location();
-    let is_harmless = |ended: &EndedCall<R>| matches!(ended.error_kind(), None | Some(ErrorKind::Timeout));
-    if all.iter().all(|ended| is_like_first(ended) || is_harmless(ended)) {
-        return Vec::new();
-    }
-
-    let mut like_first = Vec::new();
-    for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
-        let Some(failure) = ended.call.failure(&ended.outcome) else { continue };
-        let incident = lost::record(ended.call.peer(), LostError { kind: LostKind::ListedPanic, ..failure });
-        if is_like_first(ended) {
-            like_first.extend(incident);
-        }
-    }
-    like_first
-}
-
-/// The panics that the test receives by asking the error for its panic.
-struct LeadingPanics(Vec<Arc<LostError>>);
-
-impl ErrorWatcher for LeadingPanics {
-    fn panic_read(&self) {
-        for panic in &self.0 {
-            *panic.receipt.lock() = Receipt::Received;
         }
     }
 }

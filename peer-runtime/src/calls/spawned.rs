@@ -4,7 +4,8 @@
 //! tokio drops it under the id of that task. An error that was taken is dropped elsewhere.
 //!
 //! The code of a task can also drop an error under that id, after it has asked `is_err`. So an unread error counts as
-//! lost only if its call was handed to the task, or if the body of the test drops it with the `JoinHandle`.
+//! lost only if it is a panic, if its call was handed to the task, or if the body of the test drops it with the
+//! `JoinHandle`.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use peer_node::diag::error::{Error, ErrorWatcher};
 
 use super::lost;
 use crate::state::incarnation::Incarnation;
-use crate::verdicts::lost_error::{LostError, Receipt};
+use crate::verdicts::lost_error::{LostError, LostKind, Receipt};
 use crate::verdicts::observation::Poller;
 
 /// Identifies a task of tokio.
@@ -44,7 +45,7 @@ pub(super) fn watch(peer: &Incarnation, failure: LostError, error: Option<&mut E
 
     if let Some(error) = error {
         let was_handed_over = created_in != Some(task);
-        error.add_watcher(Arc::new(TaskOutput { lost, task, was_handed_over }));
+        error.add_watcher(Arc::new(TaskOutput { lost, task, was_handed_over, poller: Poller::current() }));
     }
 }
 
@@ -52,6 +53,8 @@ struct TaskOutput {
     lost: Arc<LostError>,
     task: TaskId,
     was_handed_over: bool,
+    /// This is the body of the test if that runs the task itself, as with a `LocalSet`.
+    poller: Poller,
 }
 
 impl ErrorWatcher for TaskOutput {
@@ -62,10 +65,13 @@ impl ErrorWatcher for TaskOutput {
 
 impl Drop for TaskOutput {
     fn drop(&mut self) {
+        let is_dropped_with_handle = Poller::current() == Poller::Body && self.poller != Poller::Body;
+        let must_be_read = self.was_handed_over || is_dropped_with_handle || self.lost.kind == LostKind::Panic;
+
         let mut receipt = self.lost.receipt.lock();
         if TaskId::current() != Some(self.task) {
             *receipt = Receipt::Received;
-        } else if *receipt == Receipt::Unknown && (self.was_handed_over || Poller::current() == Poller::Body) {
+        } else if *receipt == Receipt::Unknown && must_be_read {
             *receipt = Receipt::Lost;
         }
     }

@@ -80,6 +80,10 @@ impl Peer {
     ///   first variant that fits, and a tagged or flattened type refuses 128-bit integers.
     /// - The encoding is human-readable in serde's sense, so a type with two forms uses the one that it has in JSON.
     /// - serde_json's `RawValue` arrives, but it cannot be read from a value of another type.
+    /// - If serde code can read a value in two ways, a call takes the one that encodes to what was sent. A mailbox and the
+    ///   result of `apply` cannot check that, because their types need no `Serialize`. There, bytes also fit a list of
+    ///   numbers in an untagged enum. A mailbox takes a `skip_deserializing` field directly beside a `skip_serializing`
+    ///   field of the same type for one field with two names.
     #[doc(alias("rpc", "erpc"))]
     pub fn call<F, A, M>(&self, function: F, args: A) -> Call<F::Output>
     where
@@ -112,7 +116,7 @@ impl Peer {
     /// `use mydb as _;` to it.
     ///
     /// Arguments and results are encoded with their field names, so that the two builds may differ. The same
-    /// [values](Self::call#values) arrive as with `call`, if their types read the names that they write. A server that was
+    /// [values](Self::call) arrive as with `call`, if their types read the names that they write. A server that was
     /// built with release 5c6e9f81 or an older one gets MessagePack, which turns `Some(None)` and `Some(())` into `None`.
     ///
     /// For a node that runs the test executable, prefer [`call`](Self::call), which the compiler checks.

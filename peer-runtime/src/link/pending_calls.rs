@@ -62,6 +62,8 @@ impl Arrival {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Test,
+    /// An attempt of `eventually`, to which an error means "not yet". The time limit may cancel the attempt.
+    Attempt,
     /// A history, the nemesis, a cleanup or an internal query.
     Library,
 }

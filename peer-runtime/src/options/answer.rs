@@ -28,19 +28,47 @@ pub(crate) struct Success<T> {
 }
 
 tokio::task_local! {
-    /// The type of the list that `call_all` has last returned in this attempt, if that list has a negative answer.
-    static NEGATIVE_LIST: Cell<Option<&'static str>>;
+    /// The last answers of several nodes in this attempt, if some of them are negative.
+    static NEGATIVE_LIST: Cell<Option<NegativeList>>;
 }
 
-/// Tells the current attempt, if there is one, that `call_all` returns a list of `R`. Any other list is only data.
-pub(crate) fn record_list<R>(has_negative: bool) {
-    let list = type_name::<Vec<R>>();
+#[derive(Clone, Copy)]
+struct NegativeList {
+    /// The type name of the result of `call_all`.
+    result: &'static str,
+    /// The type names of the list in that result, and of the list of `try_call_all`.
+    lists: [&'static str; 2],
+    is_all_negative: bool,
+}
+
+impl NegativeList {
+    /// Whether an attempt that returns the type `name` may have passed on the list without a look.
+    ///
+    /// An attempt that checks the list, for example for a single leader, needs its own way to say "not yet". So it
+    /// cannot return the result of `call_all` itself.
+    fn may_be_unchecked(self, name: &str) -> bool {
+        is_or_wraps(name, self.result) || self.is_all_negative && self.lists.iter().any(|list| is_or_wraps(name, list))
+    }
+}
+
+pub(crate) fn is_in_attempt() -> bool {
+    NEGATIVE_LIST.try_with(|_| ()).is_ok()
+}
+
+/// Tells the current attempt, if there is one, how many of the nodes' answers of type `R` are negative. A list from
+/// anywhere else is only data.
+pub(crate) fn record_list<R>(negative: usize, all: usize) {
+    let list = NegativeList {
+        result: type_name::<Result<Vec<R>, Error>>(),
+        lists: [type_name::<Vec<R>>(), type_name::<Vec<Result<R, Error>>>()],
+        is_all_negative: negative == all,
+    };
     // This fails outside an attempt.
-    let _ = NEGATIVE_LIST.try_with(|negative| {
-        if has_negative {
-            negative.set(Some(list));
-        } else if negative.get() == Some(list) {
-            negative.set(None);
+    let _ = NEGATIVE_LIST.try_with(|last| {
+        if negative > 0 {
+            last.set(Some(list));
+        } else if last.get().is_some_and(|last| last.result == list.result) {
+            last.set(None);
         }
     });
 }
@@ -49,7 +77,7 @@ pub(crate) fn record_list<R>(has_negative: bool) {
 pub(crate) async fn attempt<L: Look>(look: impl Future<Output = L>) -> Result<Success<L::Found>, String> {
     let judged = async {
         let mut success = answer(look.await)?;
-        if NEGATIVE_LIST.with(Cell::get).is_some_and(|list| is_or_wraps(type_name::<L::Found>(), list)) {
+        if NEGATIVE_LIST.with(Cell::get).is_some_and(|list| list.may_be_unchecked(type_name::<L>())) {
             success.unclear = Some(NEGATIVE_ANSWERS.to_owned());
         }
         Ok(success)

@@ -38,7 +38,8 @@ const UNFINISHED: &str = "it did not finish";
 /// look into it. To receive a `false` or a `None` as the result, return it in a tuple.
 ///
 /// The list that [`call_all`](crate::Nodes::call_all) returns also ends the wait. If a node has answered `false`, `None`
-/// or `Err`, that is a warning, too. To wait for all nodes, use [`agree`](crate::PeerSlice::agree).
+/// or `Err`, that is a warning, too. A closure with an `Option` or another error type may have checked the list, so it
+/// warns only if all nodes have answered so. To wait for all nodes, use [`agree`](crate::PeerSlice::agree).
 ///
 /// Use it for a condition that can only be polled, such as whether a replica has caught up. Calls, mailboxes and
 /// barriers need no polling. The timeline of a failed test shows the attempts. OTP has no such function.

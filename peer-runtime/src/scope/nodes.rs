@@ -52,6 +52,8 @@ impl Nodes {
     /// nodes. A panic beside another error is a [warning](crate::Warning::Panic), unless it came first and the test asks
     /// the error [`is_panic`](Error::is_panic). To expect different failures, use [`try_call_all`](Self::try_call_all).
     ///
+    /// An `Err` of a serde type is an answer like any other. It becomes the error only if other nodes then time out.
+    ///
     /// ```no_run
     /// use peer::prelude::*;
     /// #[remote]

@@ -43,14 +43,16 @@ pub trait PeerSlice: sealed::Peers {
     }
 
     /// Calls `function` on all these peers until they give the same answer, and returns that answer. It repeats the
-    /// calls as [`eventually`](crate::eventually) does, also after an error. A call may take the whole `limit`.
+    /// calls as [`eventually`](crate::eventually) does, also if the function returns an error or a node is down. A call
+    /// may take the whole `limit`.
     ///
     /// `false`, `None` and `Err` mean "not yet", also inside `Ok` or `Some`. So with a function that returns `bool`, this
     /// waits until every node says `true`. Any other answer counts, even if all nodes still have an old one: to wait for
     /// a certain state, let the function compare it.
     ///
     /// # Errors
-    /// `is_timeout` after `limit`, with the last answer of each node. `is_badarg` if there are no peers.
+    /// `is_timeout` after `limit`, with the last answers or errors. `is_badarg` if there are no peers. Any other
+    /// [error of a call](Peer::call), such as a panic, ends the wait.
     #[track_caller]
     fn agree<F, A, M>(&self, limit: Duration, _function: F, args: A) -> impl Future<Output = Result<F::Output, Error>>
     where
@@ -67,13 +69,19 @@ pub trait PeerSlice: sealed::Peers {
             let attempt = move || {
                 let answers = calls::<F, A, M>(peers, &args).with_one_result().timeout(UNLIMITED);
                 async move {
-                    let answers = answers.await.map_err(|error| error.without_output().to_string())?;
-                    // In a tuple, `eventually` does not judge the answer again.
-                    common_answer(peers, answers).map(|answer| (answer,))
+                    let result = match answers.await {
+                        Ok(answers) => Ok(common_answer(peers, answers)?),
+                        Err(error) if error.is_returned() || error.is_noconnection() => {
+                            return Err(error.without_output().to_string());
+                        }
+                        Err(error) => Err(error),
+                    };
+                    // In a tuple, `eventually` does not judge the result again.
+                    Ok((result,))
                 }
             };
-            let (answer,) = eventually::poll("agree", limit, attempt, caller).await?;
-            Ok(answer)
+            let (result,) = eventually::poll("agree", limit, attempt, caller).await?;
+            result
         }
     }
 }

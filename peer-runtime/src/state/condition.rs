@@ -28,7 +28,7 @@ const BUSY_CPU: Duration = Duration::from_millis(500);
 const BUSY: Duration = Duration::from_secs(2);
 const BETWEEN_LOOKS_AT_BUSY: Duration = Duration::from_millis(1);
 
-/// How much CPU time a cast may still use before the end of its test stops the node.
+/// How much CPU time a cast may still use before its node is stopped.
 const UNHEARD_WORK_CPU: Duration = Duration::from_millis(30);
 
 /// Waits until these processes are idle, and until those that then have announced their end are gone.

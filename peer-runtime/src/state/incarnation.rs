@@ -89,6 +89,7 @@ impl Incarnation {
     /// if the process exited for another reason first.
     pub async fn kill(&self, operation: &str) -> bool {
         self.observe(Observation::Attempt);
+        self.life.end_requested_at.get_or_init(Instant::now);
         let was_running = !self.process.has_ended();
         if was_running {
             self.console.fault(&format!("killed by `{operation}`"));

@@ -106,13 +106,14 @@ pub enum Warning {
     /// No code of the test received an error, or a message was lost:
     /// - A cast could not run, or its function returned an `Err`.
     /// - A call failed or returned an `Err` after its time-out, or its future was dropped without the result.
-    /// - A call that was passed to `tokio::spawn` failed, and nothing took the error from its `JoinHandle`.
+    /// - A call that was passed to `tokio::spawn` failed, and nothing took the error from its `JoinHandle`. Its
+    ///   time-out does not count, because the function runs on.
     /// - A message could not be encoded, exceeded `frame_limit`, was replaced in a full mailbox, or went to a test
     ///   that was over.
     /// - A cast or a message went to a node that was booting, or that had gone down by itself.
     ///
-    /// A node causes no such warning once the test has killed or stopped it. Neither does the call of an operation in a
-    /// history, which records that operation as unknown.
+    /// A node causes no such warning once the test has killed or stopped it, or sent it a signal other than SIGHUP,
+    /// SIGUSR1 and SIGUSR2. Neither does a call that `eventually` or a history has given up.
     Lost,
 }
 

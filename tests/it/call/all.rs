@@ -105,3 +105,21 @@ async fn a_disagreement_shows_each_answer(nodes: Nodes) {
     says(error, &[file!(), &nodes[0].node(), &nodes[1].node()]);
     assert!(nodes[..0].agree(DEADLINE, name, ()).await.unwrap_err().is_badarg());
 }
+
+#[peer_test(nodes = 2, strict)]
+async fn a_panic_ends_the_wait_for_agreement(nodes: Nodes) {
+    assert!(nodes.agree(DEADLINE, always_panic, ()).await.unwrap_err().is_panic());
+}
+
+#[remote]
+async fn answer_with_message() -> Result<(), String> {
+    fail_with_message().await.map_err(|failure| failure.to_string())
+}
+
+#[peer_test(nodes = 2, strict)]
+async fn an_err_among_the_answers_comes_before_a_time_out(nodes: Nodes) {
+    nodes[1].send("error", "disk full");
+    let error = nodes.call_all(answer_with_message, ()).timeout(Duration::from_secs(2)).await.unwrap_err();
+    assert!(error.is_returned());
+    says(error.to_string().lines().next().unwrap(), &[&nodes[1].node(), "disk full"]);
+}

@@ -1,5 +1,6 @@
 //! Collects the evidence about a failure from a scope and the snapshots of its peers.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use peer_base::diag::hang::{Chain, Hang};
@@ -159,7 +160,7 @@ impl Failure<'_> {
                 None => (raised_at, None),
             };
             let lacks_backtrace = caller.lacks_backtrace;
-            let replies = self.peers.panics.replies_after(panic);
+            let replies = self.peers.panics.replies_after(panic.at);
             Some(Panic { node, location, raised_at, lacks_backtrace, message, before, status: None, role, replies })
         };
         printed.iter().enumerate().filter_map(panic).collect()
@@ -167,6 +168,7 @@ impl Failure<'_> {
 
     fn lost_errors(&self, message: &str) -> Vec<LostError> {
         let policy = self.scope.incidents().policy();
+        let own = self.scope.incidents().lost_errors();
         let mut all = Vec::new();
         for lost in self.scope.and_outer().flat_map(|scope| scope.incidents().lost_errors()) {
             let is_in_teardown = lost.node.as_ref().is_some_and(|node| self.is_in_teardown(node, lost.at));
@@ -185,6 +187,8 @@ impl Failure<'_> {
                 before: self.at - lost.at,
                 is_certain: lost.receipt() == Receipt::Lost,
                 is_panic,
+                is_shared: !own.iter().any(|own| Arc::ptr_eq(own, &lost)),
+                replies: self.peers.panics.replies_after(lost.at),
                 is_expected: policy.allows(warning) || lost.kind == LostKind::NodeDown,
             });
         }

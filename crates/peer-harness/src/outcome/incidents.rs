@@ -95,7 +95,7 @@ fn forbidden(warnings: Vec<Judged>) -> Option<Problem> {
     }
 }
 
-/// The report of a failure has its own account of exits, Rust panics and leaks.
+/// The report of a failure has its own account of exits, Rust panics, lost errors and leaks.
 fn is_missing_in_report(judged: &Judged) -> bool {
     match &judged.incident {
         Incident::Printed(printed) => {
@@ -113,6 +113,7 @@ fn lines(incidents: &[Judged], labelled: bool) -> Vec<String> {
     // Repetitions of a printed report may differ in a port or an id. Their line has their number.
     let key = |it: &Judged| match &it.incident {
         Incident::Printed(printed) => printed.report().map(|report| format!("{} {}", printed.node, report.site())),
+        Incident::Lost(lost) => Some(lost.to_string()),
         _ => None,
     };
     // Read each key only once, because more output can change a report.

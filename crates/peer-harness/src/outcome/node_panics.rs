@@ -92,7 +92,7 @@ impl NodePanics {
                 }
             }
         }
-        if !all.of_test(scope, false).is_empty() {
+        if !all.of_test(scope, false).is_empty() || !scope.incidents().lost_errors().is_empty() {
             let pids: Vec<_> = peers.clone().filter_map(Snapshot::local_pid).collect();
             all.replies =
                 peer_inspect::replies(&pids, &peers.clone().filter_map(Snapshot::probed_port).collect::<Vec<_>>());
@@ -103,9 +103,9 @@ impl NodePanics {
         all
     }
 
-    /// Returns how many calls and requests the nodes are known to have answered after `panic`.
-    pub(super) fn replies_after(&self, panic: &NodePanic) -> usize {
-        self.replies.iter().filter(|(since, _)| *since >= panic.at).map(|(_, count)| count).sum()
+    /// Returns how many calls and requests the nodes are known to have answered after `time`.
+    pub(super) fn replies_after(&self, time: Instant) -> usize {
+        self.replies.iter().filter(|(since, _)| *since >= time).map(|(_, count)| count).sum()
     }
 
     /// Returns the uncaught panics since the start of the test, oldest first. Panics that a caller received as an error

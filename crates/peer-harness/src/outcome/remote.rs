@@ -128,7 +128,7 @@ impl Remote {
             sort::by_key(&mut evidence.exits, |exit| std::cmp::Reverse(exit.before));
             evidence.panics.extend(self.panics);
             sort::by_key(&mut evidence.panics, |panic| std::cmp::Reverse(panic.before));
-            evidence.lost_errors.extend(self.lost_errors);
+            evidence.lost_errors.extend(self.lost_errors.into_iter().map(|lost| LostError { is_shared: true, ..lost }));
             sort::by_key(&mut evidence.lost_errors, |lost| std::cmp::Reverse(lost.before));
             evidence.hang.extend(self.hang);
         }

@@ -144,6 +144,10 @@ pub struct LostError {
     /// If false, a spawned task has got the error, and may have handled it.
     pub is_certain: bool,
     pub is_panic: bool,
+    /// Whether other tests use the node, too, and may have caused the error.
+    pub is_shared: bool,
+    /// How many calls and requests the nodes are known to have answered between the error and the failure.
+    pub replies: usize,
     /// Whether the test allows the error, or has learned of its reason in another way.
     pub is_expected: bool,
 }

@@ -10,7 +10,7 @@
 //! | proof | threads or tasks wait for each other, on one node or on several | always, unless the cycle has a way out |
 //! | proof | a thread or a task spins or blocks its runtime, on a node that an unanswered request leads to | always |
 //! | proof | a node panicked during the test | always, except if the nodes have since answered ten requests, and the failure is neither a time-out nor a lost connection, and does not name that node |
-//! | proof | the test never received an error, or a message was lost | unless the test allows that, or its failure is a panic, a crash or an invalid history; a panic that a spawned task may have handled needs a time-out |
+//! | proof | the test never received an error, or a message was lost | unless the test allows that, or its failure is a panic, a crash or an invalid history. It needs a time-out or a lost connection if tests share the node, if the nodes have since answered ten requests, or if it is a panic that a spawned task still holds |
 //! | proof | a thread or a task spins or blocks its runtime, on another node | if the failure names that node, or if the test was not waiting for a request or a call elsewhere. The second case needs a time-out if the failure names other nodes, or if a thread outside a runtime spins |
 //! | path | a node did not arrive at a barrier | after the time-out of that barrier, also inside a call |
 //! | path | a call or a request has no answer | after a time-out |
@@ -219,7 +219,13 @@ fn proofs(evidence: &Evidence) -> Vec<Finding> {
 
 fn is_lost_cause(Evidence { symptom, .. }: &Evidence, lost: &LostError) -> bool {
     let has_other_cause = symptom.is_explained || symptom.is_invalid_history;
-    !has_other_cause && !lost.is_expected && (lost.is_certain || lost.is_panic && symptom.has_waited)
+    if has_other_cause || lost.is_expected {
+        return false;
+    }
+    if symptom.has_waited || symptom.is_lost_connection {
+        return lost.is_certain || lost.is_panic;
+    }
+    lost.is_certain && !lost.is_shared && lost.replies < MANY_REPLIES
 }
 
 /// Whether a wait cycle counts as a deadlock. Not every cycle does: if a timeout or another event outside the cycle can

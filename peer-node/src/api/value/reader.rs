@@ -6,7 +6,7 @@ use peer_base::os::byte_vec;
 use serde::de::{Deserializer, Visitor};
 
 use super::error::{Result, ValueError};
-use super::token::{Input, MAX_DEPTH, Token, damaged, too_deep};
+use super::token::{Input, MAX_DEPTH, Token, damaged, tag, too_deep};
 
 mod parts;
 mod scalars;
@@ -19,10 +19,12 @@ const RAW_JSON: &str = "$serde_json::private::RawValue";
 /// How the reader presents a value to its type.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Presentation {
+    /// Like `Json`, but a key that is a number stays one, unless the type asks for a string.
+    Usual,
     /// As serde_json does: keys are strings, bytes are sequences, and integers have 64 bits, unless the type asks for
     /// something else. What JSON would lose, such as `Some(None)`, is kept.
     Json,
-    /// Like `Json`, but `Some(None)` and `Some(())` are `None`.
+    /// Like `Json`, but `Some(None)` and `Some(())` are `None` inside a tagged or flattened type.
     JsonWithoutSome,
     /// As the value was written.
     Exact,
@@ -36,7 +38,7 @@ pub(super) enum Presentation {
 pub(super) struct Doubts {
     /// The type has left it to the reader which kind of value comes next.
     pub(super) has_untyped_read: bool,
-    /// The type did not know the name of a field or a variant.
+    /// The type could not identify a field or a variant by its name.
     pub(super) has_unknown_name: bool,
     /// The names suggest that a position means another field or variant to the reading type than to the writing one.
     pub(super) may_be_shifted: bool,
@@ -57,8 +59,10 @@ pub(super) struct Reader<'de> {
     doubts: Doubts,
     /// The visitors of the options that get `None` for `Some(None)`. See [`retry`](Self::retry).
     flat_options: Vec<&'static str>,
-    /// The visitor of the first option that has refused `Some(None)`.
+    /// The visitor of the first option that has no use for `Some(None)`.
     refusing_option: Option<&'static str>,
+    /// Whether a `None` has gone to a type that did not ask for an option.
+    has_stray_none: bool,
 }
 
 impl<'de> Reader<'de> {
@@ -72,25 +76,28 @@ impl<'de> Reader<'de> {
             doubts: Doubts::NONE,
             flat_options: Vec::new(),
             refusing_option: None,
+            has_stray_none: false,
         }
     }
 
-    pub(super) fn finish(self) -> Result<Doubts> {
+    pub(super) fn finish(&self) -> Result<Doubts> {
         if self.input.0.is_empty() { Ok(self.doubts) } else { Err(damaged()) }
     }
 
-    /// Returns the reader for another attempt, if an option has refused `Some(None)`.
+    /// Returns the reader for another attempt, if an option has got a `Some(None)` whose content it does not read as
+    /// an option.
     ///
     /// A field that tells JSON's `null` from a missing field often writes an `Option<Option<T>>`, but reads an
     /// `Option<T>` and wraps that in `Some`. The next attempt gives `None` to that type of option, and to no other.
-    pub(super) fn retry(self, bytes: &'de [u8]) -> Option<Self> {
-        let mut flat_options = self.flat_options;
-        flat_options.push(self.refusing_option?);
+    pub(super) fn retry(&self, bytes: &'de [u8]) -> Option<Self> {
+        let refusing = self.refusing_option?;
+        let mut flat_options = self.flat_options.clone();
+        flat_options.push(refusing);
         Some(Self { flat_options, ..Self::new(bytes, self.presentation) })
     }
 
     fn is_json(&self) -> bool {
-        matches!(self.presentation, Presentation::Json | Presentation::JsonWithoutSome)
+        matches!(self.presentation, Presentation::Usual | Presentation::Json | Presentation::JsonWithoutSome)
     }
 
     fn is_by_position(&self) -> bool {
@@ -116,7 +123,7 @@ impl<'de> Reader<'de> {
 
     fn hides_some(&self) -> bool {
         match self.presentation {
-            Presentation::Json | Presentation::Exact => !self.input.is_null(),
+            Presentation::Usual | Presentation::Json | Presentation::Exact => !self.input.is_null(),
             Presentation::JsonWithoutSome => true,
             Presentation::ByPosition => false,
         }
@@ -134,6 +141,7 @@ impl<'de> Reader<'de> {
 
     /// Passes the value that begins with `token` to the visitor.
     fn visit<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
+        self.has_stray_none = matches!(token, Token::None);
         let (layout, count) = match token {
             Token::Some => return self.nested(|reader| visitor.visit_some(reader)),
             Token::Seq(count) => (Layout::Items, count),
@@ -146,6 +154,15 @@ impl<'de> Reader<'de> {
             _ => return scalars::visit(token, visitor),
         };
         Parts::new(self, layout, count).visit(visitor)
+    }
+
+    fn visit_untyped<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        let token = match self.presentation {
+            Presentation::Usual => self.next()?,
+            Presentation::Json | Presentation::JsonWithoutSome => return self.deserialize_str(visitor),
+            Presentation::Exact | Presentation::ByPosition => self.next_with_some()?,
+        };
+        self.visit(token, visitor)
     }
 
     fn visit_sequence<V: Visitor<'de>>(&mut self, token: Token<'de>, visitor: V) -> Result<V::Value> {
@@ -199,11 +216,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.doubts.has_untyped_read = true;
-        if self.is_json() {
-            return self.deserialize_str(visitor);
-        }
-        let token = self.next_with_some()?;
-        self.visit(token, visitor)
+        self.visit_untyped(visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -235,7 +248,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
             self.pending = None;
             return visitor.visit_borrowed_str(name);
         }
-        self.deserialize_str(visitor)
+        self.visit_untyped(visitor)
     }
 
     fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -252,10 +265,10 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        let mut is_null_in_some = false;
+        let mut is_some_none = false;
         match self.next_with_some()? {
             Token::None | Token::Unit => return visitor.visit_none(),
-            Token::Some => is_null_in_some = self.input.is_null(),
+            Token::Some => is_some_none = matches!(self.input.0, [tag::NONE, ..]),
             // The value was written without an option.
             token => {
                 self.doubts.may_be_shifted |= self.is_by_position();
@@ -263,15 +276,15 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
             }
         }
 
-        if is_null_in_some
-            && (self.presentation == Presentation::JsonWithoutSome || self.flat_options.contains(&type_name::<V>()))
-        {
-            while self.input.token()? == Token::Some {}
+        if is_some_none && self.flat_options.contains(&type_name::<V>()) {
+            self.doubts.has_untyped_read = true;
+            self.input.token()?;
             return visitor.visit_none();
         }
 
+        self.has_stray_none = false;
         let result = self.nested(|reader| visitor.visit_some(reader));
-        if is_null_in_some && result.is_err() {
+        if is_some_none && self.has_stray_none && (self.is_json() || result.is_err()) {
             self.refusing_option.get_or_insert(type_name::<V>());
         }
         result
@@ -308,11 +321,12 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         self.visit(token, visitor)
     }
 
-    fn deserialize_struct<V: Visitor<'de>>(self, _: &str, fields: Names, visitor: V) -> Result<V::Value> {
+    fn deserialize_struct<V: Visitor<'de>>(self, name: &str, fields: Names, visitor: V) -> Result<V::Value> {
         match self.next()? {
             Token::Struct { count, has_skips } if self.is_by_position() => {
-                self.doubts.may_be_shifted |= count != fields.len();
-                let layout = if has_skips { Layout::RenamedFields(fields) } else { Layout::FieldValues(fields) };
+                self.doubts.may_be_shifted |= self.input.is_tag_of(name);
+                let is_complete = !has_skips && count == fields.len();
+                let layout = if is_complete { Layout::FieldValues(fields) } else { Layout::RenamedFields(fields) };
                 Parts::new(self, layout, count).visit(visitor)
             }
             token => self.visit(token, visitor),

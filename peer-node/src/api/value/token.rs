@@ -139,6 +139,11 @@ impl<'de> Input<'de> {
         Ok(Some(name))
     }
 
+    /// Whether the next field is the one that `#[serde(tag)]` adds to the struct `name`.
+    pub(super) fn is_tag_of(mut self, name: &str) -> bool {
+        matches!(self.field(), Ok(Some(_))) && self.token().is_ok_and(|value| value == Token::Str(name))
+    }
+
     /// Whether JSON would write the next value as `null`: it is `None` or `()`, inside any number of `Some`s.
     pub(super) fn is_null(&self) -> bool {
         let mut rest = self.0;

@@ -39,6 +39,7 @@ pub(crate) async fn ask(peer: &Incarnation, why: &Reason) -> bool {
     backtraces::fetch_all(peer).await;
     // An ending scope has done this for all its peers, before it stopped the first one.
     if *why != Reason::ScopeEnded {
+        condition::await_unheard_work(&[peer]).await;
         condition::come_to_rest(&[peer]).await;
         peer.history.add_stop();
     }

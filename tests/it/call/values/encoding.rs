@@ -59,17 +59,19 @@ fn types_that_rely_on_json_arrive() {
         Binary(ByteBuf),
     }
     #[derive(Debug, Serialize, Deserialize)]
-    struct Patch {
+    #[serde(bound(deserialize = "T: Deserialize<'de>"))]
+    struct Patch<T> {
         #[serde(default, deserialize_with = "present")]
-        age: Option<Option<u8>>,
+        age: Option<Option<T>>,
     }
 
     let mixed = || ThroughValue((BTreeMap::from([(-1, 'a')]), ByteBuf::from("ab"), Ok::<_, ()>(7_u128), 0.1_f32));
     arrives_by_name(mixed());
     arrives_by_name(Tagged::Only { inner: mixed() });
     arrives_by_name(Body::Binary(ByteBuf::from("valid UTF-8")));
-    arrives_by_name((Patch { age: Some(None) }, Some(None::<u8>)));
-    arrives_by_name(Tagged::Only { inner: Patch { age: Some(None) } });
+    arrives_by_name((Patch::<u8> { age: Some(None) }, Some(None::<u8>)));
+    arrives_by_name((Patch::<Value> { age: Some(None) }, Some(Value::Null)));
+    arrives_by_name((Tagged::Only { inner: Patch::<u8> { age: Some(None) } }, Some(())));
     arrives_by_name(RawValue::from_string("[1,  2]".to_owned()).unwrap());
 }
 
@@ -92,6 +94,15 @@ fn types_that_read_other_names_than_they_write_arrive() {
         by_node: Option<HashMap<u8, u8>>,
     }
 
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(rename_all(serialize = "camelCase"))]
+    struct WithAlias {
+        #[serde(alias = "epoch")]
+        term: u8,
+        leader_id: Option<u8>,
+    }
+
+    arrives(WithAlias { term: 2, leader_id: Some(1) });
     arrives(Role::Follower);
     arrives(Role::Leader { lease: Some(1), term: Some(2) });
     arrives(Role::Leader { lease: None, term: Some(2) });
@@ -143,6 +154,15 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
         secret: u8,
     }
 
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    struct Login {
+        #[serde(default, skip_serializing)]
+        token: String,
+    }
+
+    arrives(Login { token: String::new() });
+    assert_eq!(decode_same_type::<Login>(&encode(&Login { token: "secret".to_owned() }).unwrap()).unwrap().token, "");
     arrives(State::Shared);
     let local = encode(&State::Local).unwrap();
     assert!(decode::<State>(&local).is_err() && decode_same_type::<State>(&local).is_err());
@@ -150,6 +170,37 @@ fn what_a_type_does_not_read_never_becomes_its_neighbour() {
     let user = encode(&User { id: 1, age: 2, secret: 3 }).unwrap();
     for User { id, age, secret } in [decode(&user).unwrap(), decode_same_type(&user).unwrap()] {
         assert_eq!([id, age, secret], [0, 2, 0]);
+    }
+}
+
+#[test]
+fn a_number_and_its_text_stay_different_keys() {
+    #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    #[serde(untagged)]
+    enum Key {
+        Number(u8),
+        Text(String),
+    }
+
+    arrives_by_name(BTreeMap::from([(Key::Number(1), 1), (Key::Text("1".to_owned()), 2)]));
+}
+
+#[test]
+fn a_refused_value_does_not_become_none() {
+    #[derive(Debug, Serialize, Deserialize)]
+    #[serde(try_from = "Option<u8>")]
+    struct Required(Option<u8>);
+    impl TryFrom<Option<u8>> for Required {
+        type Error = &'static str;
+
+        fn try_from(number: Option<u8>) -> Result<Self, Self::Error> {
+            number.map(|number| Self(Some(number))).ok_or("must be set")
+        }
+    }
+
+    let bytes = encode(&Some(Required(None))).unwrap();
+    for decoder in [decode::<Option<Required>>, decode_by_name, decode_same_type] {
+        assert_eq!(decoder(&bytes).unwrap_err().to_string(), "must be set");
     }
 }
 

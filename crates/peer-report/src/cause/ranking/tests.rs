@@ -237,6 +237,8 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         before: Duration::from_secs(5),
         is_certain: true,
         is_panic: false,
+        is_shared: false,
+        replies: 0,
         is_expected: false,
     };
     let leads = |lost: &LostError, panics: &[Panic]| {
@@ -248,6 +250,11 @@ fn a_lost_error_leads_only_if_it_is_certain_and_came_first() {
         assert_eq!(proofs.iter().chain(&asides).filter(|it| is_it(it)).count(), 1);
         proofs.first().is_some_and(is_it)
     };
+
+    let wrong_result = Evidence::default();
+    assert!(is_lost_cause(&wrong_result, &lost));
+    assert!(!is_lost_cause(&wrong_result, &LostError { is_shared: true, ..lost.clone() }));
+    assert!(!is_lost_cause(&wrong_result, &LostError { replies: MANY_REPLIES, ..lost.clone() }));
 
     assert!(leads(&lost, &[panic("b", 1, 4, Role::Original)]));
     assert!(!leads(&lost, &[panic("b", 1, 6, Role::Original)]));

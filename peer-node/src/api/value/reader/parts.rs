@@ -21,7 +21,8 @@ pub(super) enum Layout<'de> {
     Entries,
     /// The fields of a struct, as a map.
     Fields,
-    /// The fields of a struct, as a map with these names in place of the written ones.
+    /// The fields of a struct, as a map. Each key is the one of these names that resembles the written name, or else
+    /// the position of the field.
     RenamedFields(Names),
     /// The variant with this name, as a map with one entry.
     Variant(&'de str),
@@ -84,8 +85,7 @@ impl<'a, 'de> Parts<'a, 'de> {
                 }
                 Layout::RenamedFields(fields) => {
                     let Some(name) = self.reader.input.field()? else { continue };
-                    self.reader.doubts.may_be_shifted |= is_elsewhere(name, position, fields);
-                    Some(Token::Str(fields.get(position).unwrap_or(&name)))
+                    Some(self.renamed(name, position, fields))
                 }
                 Layout::FieldValues(fields) => {
                     let name = self.reader.input.field()?.ok_or_else(damaged)?;
@@ -96,6 +96,18 @@ impl<'a, 'de> Parts<'a, 'de> {
             return Ok(Some(()));
         }
         Ok(None)
+    }
+
+    fn renamed(&mut self, name: &'de str, position: usize, fields: Names) -> Token<'de> {
+        if fields.contains(&name) {
+            return Token::Str(name);
+        }
+        if let Some(similar) = fields.iter().find(|field| is_similar(field, name)) {
+            return Token::Str(similar);
+        }
+        // The names include aliases. Without those, another count means that one side skips a field.
+        self.reader.doubts.may_be_shifted |= self.count != fields.len();
+        Token::Unsigned { value: position as u128, tag: tag::U64 }
     }
 }
 
@@ -149,12 +161,21 @@ impl<'a, 'de> Variant<'a, 'de> {
         let (identifier, has_value) = match token {
             Token::Variant { index, name, has_value } if reader.is_by_position() => {
                 let at_index = variants.get(index as usize);
-                reader.doubts.may_be_shifted |= !at_index.is_some_and(|other| letters(other).eq(letters(name)));
-                (Token::Unsigned { value: index.into(), tag: tag::U32 }, has_value)
+                if at_index != Some(&name) && variants.contains(&name) {
+                    (Token::Str(name), has_value)
+                } else {
+                    reader.doubts.may_be_shifted |= !at_index.is_some_and(|other| is_similar(other, name));
+                    (Token::Unsigned { value: index.into(), tag: tag::U32 }, has_value)
+                }
             }
             Token::Variant { index, name, has_value } => {
-                let is_known = variants.get(index as usize) == Some(&name) || variants.contains(&name);
-                reader.doubts.has_unknown_name |= !is_known;
+                let index = index as usize;
+                reader.doubts.has_unknown_name |= if variants.get(index) == Some(&name) {
+                    // `rename_all` can give two variants the same name.
+                    variants[..index].contains(&name)
+                } else {
+                    !variants.contains(&name)
+                };
                 (Token::Str(name), has_value)
             }
             Token::Str(_) | Token::Char(_) | Token::Unsigned { .. } => (token, false),
@@ -178,7 +199,11 @@ impl<'a, 'de> Variant<'a, 'de> {
     }
 }
 
-/// What `rename_all` keeps of a name.
+/// Whether `rename_all` could turn one name into the other.
+fn is_similar(name: &str, other: &str) -> bool {
+    letters(name).eq(letters(other))
+}
+
 fn letters(name: &str) -> impl Iterator<Item = char> {
     name.chars().filter(|letter| letter.is_alphanumeric()).map(|letter| letter.to_ascii_lowercase())
 }

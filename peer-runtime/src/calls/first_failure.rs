@@ -1,0 +1,101 @@
+//! Makes one error of the failures of several calls.
+
+use std::sync::Arc;
+
+use peer_node::diag::error::{Error, ErrorKind, ErrorWatcher};
+
+use super::call::{Call, Outcome};
+use super::lost;
+use crate::verdicts::lost_error::{LostError, LostKind, Receipt, one_line};
+
+pub(super) struct EndedCall<R> {
+    pub(super) call: Call<R>,
+    pub(super) outcome: Outcome<R>,
+}
+
+impl<R> EndedCall<R> {
+    fn error_kind(&self) -> Option<&ErrorKind> {
+        self.outcome.result.as_ref().err().map(Error::unwatched_kind)
+    }
+
+    /// Whether the call has failed in another way than by a time-out.
+    fn has_definite_error(&self) -> bool {
+        !matches!(self.error_kind(), None | Some(ErrorKind::Timeout))
+    }
+
+    fn panic_location(&self) -> Option<&str> {
+        match self.error_kind()? {
+            ErrorKind::Panic(panic) => Some(panic.location()),
+            _ => None,
+        }
+    }
+
+    fn has_same_panic(&self, other: &Self) -> bool {
+        self.panic_location().is_some() && self.panic_location() == other.panic_location()
+    }
+
+    fn failure_text(&self) -> Option<String> {
+        match &self.outcome.result {
+            Ok(_) => self.outcome.returned_err.clone(),
+            Err(error) => Some(error.unwatched_text()),
+        }
+    }
+}
+
+/// Returns the call that failed first, with the other failures added to its error. At least one call must have failed.
+pub(super) fn first_failure<R>(mut all: Vec<EndedCall<R>>) -> EndedCall<R> {
+    // An `Err` that a function returns as its value may be only data, but it can explain why the other nodes hang.
+    if !all.iter().any(EndedCall::has_definite_error) {
+        for EndedCall { call, outcome } in &mut all {
+            if let Some(text) = &outcome.returned_err {
+                outcome.result = Err(call.returned_error(text));
+            }
+        }
+    }
+
+    let failed = all.iter().enumerate().filter(|(_, ended)| ended.outcome.result.is_err());
+    let position = failed.min_by_key(|(_, ended)| ended.outcome.at).map_or(0, |(position, _)| position);
+    let leading_panics = record_panics(&all, &all[position]);
+    let mut first = all.remove(position);
+
+    if let Err(mut error) = first.outcome.result {
+        for other in &all {
+            if let Some(text) = other.failure_text() {
+                let node = other.call.peer().identity.node();
+                error = error.note(&format!("also on node `{node}`: {}", one_line(&text)));
+            }
+        }
+        error.add_watcher(Arc::new(leading_panics));
+        first.outcome.result = Err(error);
+    }
+    first
+}
+
+/// Makes incidents of the panics, unless a panic at one source location is all that went wrong. A test that expects the
+/// error of one node would otherwise miss the panic of another.
+fn record_panics<R>(all: &[EndedCall<R>], first: &EndedCall<R>) -> LeadingPanics {
+    let mut leading = LeadingPanics(Vec::new());
+    if all.iter().filter(|ended| ended.has_definite_error()).all(|ended| ended.has_same_panic(first)) {
+        return leading;
+    }
+
+    for ended in all.iter().filter(|ended| ended.panic_location().is_some()) {
+        let Some(failure) = ended.call.failure(&ended.outcome) else { continue };
+        let incident = lost::record(ended.call.peer(), LostError { kind: LostKind::ListedPanic, ..failure });
+        if ended.has_same_panic(first) {
+            leading.0.extend(incident);
+        }
+    }
+    leading
+}
+
+/// The panics that the test receives by asking the error for its panic.
+struct LeadingPanics(Vec<Arc<LostError>>);
+
+impl ErrorWatcher for LeadingPanics {
+    fn panic_read(&self) {
+        for panic in &self.0 {
+            *panic.receipt.lock() = Receipt::Received;
+        }
+    }
+}
