@@ -28,6 +28,10 @@ use reader::{Doubts, Presentation, Reader};
 pub use token::MAX_DEPTH;
 use writer::Writer;
 
+/// The presentations to try after the usual one. Those that can lose a `Some` come last.
+const OTHERS_BY_NAME: [Presentation; 4] =
+    [Presentation::Json, Presentation::Exact, Presentation::UsualWithoutSome, Presentation::JsonWithoutSome];
+
 /// Appends `value` to `out`. An error leaves `out` unchanged.
 pub fn append<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>) -> Result<(), ValueError> {
     let length = out.len();
@@ -51,9 +55,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<T, ValueE
         first => first.map(|first| first.value),
     };
 
-    for presentation in
-        [Presentation::Json, Presentation::Exact, Presentation::ByPosition, Presentation::JsonWithoutSome]
-    {
+    for presentation in OTHERS_BY_NAME.into_iter().chain([Presentation::ByPosition]) {
         let Ok(other) = read(bytes, presentation) else { continue };
         if encodes_to(&other.value, bytes) {
             return Ok(other.value);
@@ -91,10 +93,7 @@ struct Decoded<T> {
 /// Returns the first success, or else the first error.
 fn read_by_name<T: DeserializeOwned>(bytes: &[u8]) -> Result<Decoded<T>, ValueError> {
     read(bytes, Presentation::Usual).or_else(|first_error| {
-        read(bytes, Presentation::Json)
-            .or_else(|_| read(bytes, Presentation::Exact))
-            .or_else(|_| read(bytes, Presentation::JsonWithoutSome))
-            .map_err(|_| first_error)
+        OTHERS_BY_NAME.into_iter().find_map(|presentation| read(bytes, presentation).ok()).ok_or(first_error)
     })
 }
 

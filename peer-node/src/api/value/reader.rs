@@ -24,7 +24,9 @@ pub(super) enum Presentation {
     /// As serde_json does: keys are strings, bytes are sequences, and integers have 64 bits, unless the type asks for
     /// something else. What JSON would lose, such as `Some(None)`, is kept.
     Json,
-    /// Like `Json`, but `Some(None)` and `Some(())` are `None` inside a tagged or flattened type.
+    /// Like `Usual`, but `Some(None)` and `Some(())` are `None` inside a tagged or flattened type.
+    UsualWithoutSome,
+    /// The same for `Json`.
     JsonWithoutSome,
     /// As the value was written.
     Exact,
@@ -97,7 +99,7 @@ impl<'de> Reader<'de> {
     }
 
     fn is_json(&self) -> bool {
-        matches!(self.presentation, Presentation::Usual | Presentation::Json | Presentation::JsonWithoutSome)
+        !matches!(self.presentation, Presentation::Exact | Presentation::ByPosition)
     }
 
     fn is_by_position(&self) -> bool {
@@ -124,7 +126,7 @@ impl<'de> Reader<'de> {
     fn hides_some(&self) -> bool {
         match self.presentation {
             Presentation::Usual | Presentation::Json | Presentation::Exact => !self.input.is_null(),
-            Presentation::JsonWithoutSome => true,
+            Presentation::UsualWithoutSome | Presentation::JsonWithoutSome => true,
             Presentation::ByPosition => false,
         }
     }
@@ -158,7 +160,7 @@ impl<'de> Reader<'de> {
 
     fn visit_untyped<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
         let token = match self.presentation {
-            Presentation::Usual => self.next()?,
+            Presentation::Usual | Presentation::UsualWithoutSome => self.next()?,
             Presentation::Json | Presentation::JsonWithoutSome => return self.deserialize_str(visitor),
             Presentation::Exact | Presentation::ByPosition => self.next_with_some()?,
         };

@@ -72,6 +72,7 @@ fn types_that_rely_on_json_arrive() {
     arrives_by_name((Patch::<u8> { age: Some(None) }, Some(None::<u8>)));
     arrives_by_name((Patch::<Value> { age: Some(None) }, Some(Value::Null)));
     arrives_by_name((Tagged::Only { inner: Patch::<u8> { age: Some(None) } }, Some(())));
+    arrives_by_name(Tagged::Only { inner: (Patch::<u8> { age: Some(None) }, BTreeMap::from([(1, 2)])) });
     arrives_by_name(RawValue::from_string("[1,  2]".to_owned()).unwrap());
 }
 
