@@ -8,7 +8,7 @@ use peer_base::util::name;
 use serde::Serialize;
 
 use crate::api::codec::Encoding;
-use crate::api::mailbox::{Message, Recipient, Target};
+use crate::api::mailbox::{Destination, Message, Recipient, Target};
 
 mod async_call;
 mod async_runtime;
@@ -246,7 +246,7 @@ impl Origin {
     /// is lost, the test gets a warning of the kind `lost`.
     pub fn send<M: Serialize>(&self, to: impl Into<Recipient>, message: M) {
         let Some(node) = runtime::get() else { return };
-        let Recipient { target, build } = to.into();
+        let Destination { target, build } = to.into().0;
         let encoding = match node.erlang {
             Some(_) => Encoding::Term,
             None => Encoding::of_message(build.unwrap_or(node.spec.build), node.spec.build),

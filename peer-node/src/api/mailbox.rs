@@ -28,7 +28,7 @@ mod pid;
 
 pub(crate) use address::ROOT;
 pub use address::Target;
-pub use address::{Address, Recipient};
+pub use address::{Address, Destination, Recipient};
 
 /// The maximum number of messages queued in one mailbox. In a full mailbox, each new message replaces the oldest one,
 /// which is a warning.

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use peer_node::api::codec::{self, CodecError, Encoding};
-use peer_node::api::mailbox::{Message, Recipient};
+use peer_node::api::mailbox::{Destination, Message, Recipient};
 use peer_node::api::value;
 use peer_node::diag::error::{Error, ErrorKind};
 use peer_node::protocol::registry;
@@ -98,7 +98,7 @@ pub(crate) fn cast(peer: &Incarnation, name: &str, encode: &Encode<'_>) -> Resul
 }
 
 pub(crate) fn message<M: Serialize>(peer: &Incarnation, to: Recipient, message: &M) -> Result<(), Error> {
-    let Recipient { target: to, build } = to;
+    let Destination { target: to, build } = to.0;
     let operation = format!("message to mailbox `{}`", to.name());
     let peer_build = peer.link.hello.get().map_or(0, |hello| hello.build);
     let message = match peer.identity.kind {

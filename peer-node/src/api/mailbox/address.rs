@@ -42,11 +42,12 @@ impl Target {
 /// # peer.stop().await?; Ok(()) }
 /// ```
 #[derive(Clone, Debug)]
-pub struct Recipient {
-    #[doc(hidden)]
+pub struct Recipient(#[doc(hidden)] pub Destination);
+
+#[derive(Clone, Debug)]
+pub struct Destination {
     pub target: Target,
     /// The build id of the mailbox's process, if the recipient is an address.
-    #[doc(hidden)]
     pub build: Option<u128>,
 }
 
@@ -58,13 +59,13 @@ impl From<&str> for Recipient {
 
 impl From<String> for Recipient {
     fn from(name: String) -> Self {
-        Self { target: Target::Name(name), build: None }
+        Self(Destination { target: Target::Name(name), build: None })
     }
 }
 
 impl<T> From<&Address<T>> for Recipient {
     fn from(address: &Address<T>) -> Self {
-        Self { target: address.target(), build: Some(address.build) }
+        Self(Destination { target: address.target(), build: Some(address.build) })
     }
 }
 

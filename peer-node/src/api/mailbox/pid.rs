@@ -2,7 +2,7 @@
 
 use peer_base::util::mutex::Mutex;
 
-use super::address::{Address, Recipient, Target};
+use super::address::{Address, Destination, Recipient, Target};
 use crate::term::{Atom, Pid, Term};
 
 /// The mailboxes that were given an Erlang pid. The id of each pid is the index of its mailbox in this list.
@@ -46,6 +46,6 @@ impl<T> Address<T> {
 /// Makes a process on an Erlang node the recipient.
 impl From<Pid> for Recipient {
     fn from(pid: Pid) -> Self {
-        Self { target: Target::Term(Term::Pid(pid)), build: None }
+        Self(Destination { target: Target::Term(Term::Pid(pid)), build: None })
     }
 }
